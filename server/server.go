@@ -71,7 +71,7 @@ func New(cfg config.Config, env core.Env) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{cfg: cfg, env: env, recent: newRecent(), ownToken: rand.Text()}
-	s.env.Traffic, s.env.Ready = s.trafficHere, s.Ready
+	s.env.Traffic, s.env.Rates, s.env.Ready = s.trafficHere, s.ratesHere, s.Ready
 	var err error
 	if s.root, _, err = cfg.Root(); err != nil {
 		return nil, err

@@ -15,3 +15,10 @@ func (s *Server) trafficHere(span time.Duration) *status.Traffic {
 	t := h.Points(span)
 	return &t
 }
+
+func (s *Server) ratesHere() (requests, bytes float64) {
+	if h := s.history.Load(); h != nil {
+		return h.Rates()
+	}
+	return 0, 0
+}

@@ -104,6 +104,8 @@ type Env struct {
 	Kinds catalog.Catalog
 	// Traffic returns the recent traffic of this process's clients. If it is nil or returns nil, the traffic is not known.
 	Traffic func(span time.Duration) *status.Traffic
+	// Rates returns their present requests and bytes per second. It may be nil.
+	Rates func() (requests, bytes float64)
 	// S3Until returns when the certificate for S3 expires; nil: there is none.
 	S3Until func() time.Time
 	// Ready returns why this node does not serve clients; nil: Core.Ready.

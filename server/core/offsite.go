@@ -16,7 +16,7 @@ func (c *Core) makeOffsite() {
 	c.Offsite = offsite.New(offsite.Config{
 		Meta: c.Meta, Rows: roundRows{c.exporter()}, Chunks: c.Chunks, Sites: c.repositorySites(), Key: c.Identities.IdentityKey,
 		Secrets: c.offsiteSecrets,
-		Leads:   c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire,
+		Leads:   c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire, Busy: c.hasBusyClients,
 		Packs: int(c.Memory.Packs), Software: c.env.Version, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Offsite.Reader.Wide = c.WideGCM
@@ -54,4 +54,14 @@ func (c *Core) searchedRepositories(ctx context.Context) int {
 	defer cancel()
 	search, _ := c.Offsite.Search(ctx) // a wrong number only has the damage checked again
 	return search.Ended
+}
+
+// hasBusyClients reports whether clients need so much of the processors that they would notice a round.
+func (c *Core) hasBusyClients() bool {
+	const requestsPerSecond = 1000
+	if c.env.Rates == nil {
+		return false
+	}
+	requests, _ := c.env.Rates()
+	return requests > requestsPerSecond
 }

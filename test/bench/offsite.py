@@ -7,7 +7,7 @@ CAIRN and LOAD are the binaries of cmd/cairn and test/bench/load. Without a ROW,
 
   small      the first backup of small objects, and rclone sync of a tenth of them
   clients    GETs and PUTs of small objects during a first backup, and without one
-  large      the first backup of large objects, and restic backup of as many bytes
+  large      the first backup of large objects, also beside clients, and restic backup of as many bytes
   unchanged  a round without changes, with many objects
   restore    from an empty machine to the first GET, with many objects
   memory     the peak memory of a first backup and of a restore, with a tenth of the many objects and with all
@@ -281,6 +281,11 @@ def large_objects(options):
     with store_and_provider(options) as (store, provider):
         store.fill("large", objects, 4 * LARGE)
         rate = mib / measure_round(store, provider, store.first_backup())[0]
+        store.fill("few", 100, SMALL)
+        with start(options.load, "-hosts", store.host, "-access-key", ACCESS, "-secret-key", SECRET, "-bucket", "few", "-op", "get",
+                   "-size", SMALL, "-objects", 100, "-rate", 500, "-duration", "10m", stdout=subprocess.DEVNULL) as clients:
+            beside = mib / measure_round(store, provider, store.first_backup())[0]
+            clients.terminate()
         os.mkdir(f"{store.dir}/files")
         for number in range(objects):  # restic would store equal files only once
             store.file(f"files/{number}", os.urandom(4 * LARGE))
@@ -289,6 +294,7 @@ def large_objects(options):
         os.sync()
         peer = mib / timed(run, *restic, "backup", f"{store.dir}/files")
     report(f"first backup of {objects:,} objects of 64 MiB", f"{rate:,.0f} MiB/s, restic {peer:,.0f} MiB/s: {rate / peer:.1f} times", "2 times")
+    report("the same beside 500 GETs a second", f"{beside:,.0f} MiB/s: {beside / peer:.1f} times", "2 times")
 
 
 def measure_restore(options, provider, bucket):

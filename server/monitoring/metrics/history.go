@@ -23,11 +23,15 @@ type History struct {
 	mu      sync.Mutex
 	minutes [minutesKept]status.TrafficPoint // by minutes since 1970; At shows to which day a minute belongs
 	last    status.TrafficPoint              // the counters at the last read
+
+	// The last reads that were at least rateWindow apart, the earlier one first.
+	window [2]status.TrafficPoint
 }
 
 const (
 	minutesKept = 24 * 60
 	sampleEvery = 5 * time.Second
+	rateWindow  = 500 * time.Millisecond
 	pointsMax   = 100 // in one response
 )
 
@@ -71,6 +75,19 @@ func (h *History) sample() {
 		m.Add(&diff)
 	}
 	h.last = total
+	if total.At = time.Now(); total.At.Sub(h.window[1].At) >= rateWindow {
+		h.window = [2]status.TrafficPoint{h.window[1], total}
+	}
+}
+
+// Rates returns the requests and bytes per second of the last few seconds, or of half a second if it is called that often.
+func (h *History) Rates() (requests, bytes float64) {
+	h.sample()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	from, to := &h.window[0], &h.window[1]
+	seconds := to.At.Sub(from.At).Seconds()
+	return float64(to.Requests-from.Requests) / seconds, float64(to.In+to.Out-from.In-from.Out) / seconds
 }
 
 // Points returns the traffic of the last span, in at most 100 steps of whole minutes.

@@ -3,6 +3,8 @@ package metrics
 import (
 	"testing"
 	"time"
+
+	"cairn/test/testkit/bubble"
 )
 
 // TestHistory: traffic is reported for the minute in which it was counted, for a day, and sums and quantiles are
@@ -48,4 +50,19 @@ func TestHistory(t *testing.T) {
 			t.Errorf("a day later: %+v", p)
 		}
 	}
+}
+
+func TestRatesFollowTheClientsWithinASecond(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := New(nil)
+		h := NewHistory(m, time.Now)
+		h.Rates()
+		m.Request("PutObject", 200, 1000, 0, time.Millisecond)
+		for _, want := range []float64{1, 0} {
+			time.Sleep(time.Second)
+			if requests, bytes := h.Rates(); requests != want || bytes != 1000*want {
+				t.Errorf("the rates are %v requests and %v bytes, want %v and %v", requests, bytes, want, 1000*want)
+			}
+		}
+	})
 }

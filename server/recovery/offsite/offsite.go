@@ -49,10 +49,12 @@ type Config struct {
 	Leads   func() bool // this node leads the system group
 	// Confirmed returns an error while a recovery or restore waits for an operator. No round begins then, and nothing is pruned.
 	Confirmed func(context.Context) error
-	Packs     int // that uploads keep in memory
-	Software  string
-	Now       func() time.Time
-	Logger    *slog.Logger
+	// Busy reports whether clients keep this node busy, so that a round should pause.
+	Busy     func() bool
+	Packs    int // that uploads keep in memory
+	Software string
+	Now      func() time.Time
+	Logger   *slog.Logger
 }
 
 // Service is safe for concurrent use.

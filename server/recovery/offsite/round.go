@@ -244,7 +244,7 @@ func (r *round) keepDays() int {
 func (r *round) newJob() *snapshot.Job {
 	job := &snapshot.Job{
 		Rows: r.cfg.Rows, Repository: r.repo, Copies: r.kind == repository.Backup, Now: r.cfg.Now,
-		Uploader:  r.Uploader.From(newSparingSource(r.cfg.Chunks)),
+		Uploader:  r.Uploader.With(newSparingSource(r.cfg.Chunks), newPacer(r.cfg.Busy).pace),
 		Uploaded:  func(bytes int64) { r.track(func(p *Progress) { p.UploadedBytes += bytes }) },
 		Finished:  func(t repository.Totals) { r.track(func(p *Progress) { p.Done.Add(t) }) },
 		Restarted: func() { r.track(func(p *Progress) { p.Done = repository.Totals{} }) },

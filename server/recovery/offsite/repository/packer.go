@@ -9,6 +9,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -25,9 +26,13 @@ type Source interface {
 	Read(ctx context.Context, dst io.Writer, owner storage.Owner, refs []*metapb.ChunkRef, off, n int64) error
 }
 
+// Pace is called with the time that reading and encrypting a pack has taken, and may delay its upload.
+type Pace func(ctx context.Context, worked time.Duration)
+
 // Uploader has what all Packers of a node share. It is safe for concurrent use.
 type Uploader struct {
 	from  Source
+	pace  Pace // may be nil
 	slots chan struct{}
 	files *sync.Pool // *[fileBytesMax]byte
 }
@@ -38,9 +43,9 @@ func NewUploader(from Source, parallel int) *Uploader {
 	return &Uploader{from: from, slots: make(chan struct{}, max(1, parallel)), files: files}
 }
 
-// From returns an Uploader with another source, which shares the memory of u.
-func (u *Uploader) From(source Source) *Uploader {
-	return &Uploader{from: source, slots: u.slots, files: u.files}
+// With returns an Uploader with another source and a pace, which shares the memory of u.
+func (u *Uploader) With(source Source, pace Pace) *Uploader {
+	return &Uploader{from: source, pace: pace, slots: u.slots, files: u.files}
 }
 
 // Copy is the data of a version or part on its way into a repository.
@@ -159,13 +164,16 @@ func (p *Packer) Upload(ctx context.Context) error {
 
 func (p *Packer) upload(ctx context.Context, pack *plannedPack) error {
 	memory := p.Uploader.files.Get().(*[fileBytesMax]byte)
-	file := memory[:FileBytes(pack.size)]
+	file, began := memory[:FileBytes(pack.size)], time.Now()
 	if useful := p.fill(ctx, pack, file); !useful || ctx.Err() != nil {
 		p.Uploader.files.Put(memory)
 		return context.Cause(ctx)
 	}
 	p.Repository.Key.packCipher(pack.id, nil).seal(file)
 	sum := md5.Sum(file)
+	if pace := p.Uploader.pace; pace != nil {
+		pace(ctx, time.Since(began))
+	}
 	expiry, err := p.Repository.putAndAskExpiry(ctx, packName(pack.id), file, sum[:])
 	if err == nil && p.OnlyCopy {
 		err = p.checkOnlyCopy(ctx, packName(pack.id), file, expiry)
