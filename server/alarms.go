@@ -2,12 +2,14 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
 	"cairn/cluster/meta/sysstate"
 	"cairn/proto/metapb"
+	"cairn/server/admin"
 	"cairn/server/status"
 	"cairn/server/status/alarms"
 	"cairn/storage/base/errs"
@@ -74,7 +76,19 @@ func (s *Server) configureAlarms(ctx context.Context, in status.Alarms) error {
 			return errs.New(errs.InvalidArgument, "alarms", name, "there is no target of that name: 'cairn events target list' shows all targets")
 		}
 	}
+	for _, t := range known {
+		if !slices.Contains(in.Targets, t.Name) {
+			s.warnAlarmTarget(ctx, t.Name)
+		}
+	}
 	return s.alarms.Configure(ctx, in)
+}
+
+// warnAlarmTarget precedes each change that can end the alarms of a target. The protection of a backup depends on them.
+func (s *Server) warnAlarmTarget(ctx context.Context, name string) {
+	if all, err := s.core.Offsite.Attachments(ctx); err != nil || len(all) > 0 {
+		s.alarms.WarnOfChange(ctx, name, s.core.Controller.StoreID(), admin.CallerName(ctx))
+	}
 }
 
 // alarmRow stores the alarms in a row of the system group. The row is next to those of package iam, whose keys have

@@ -37,7 +37,7 @@ func (s *Server) startBackup(ctx context.Context, in *admin.BackupSpec) (out adm
 		return out, err
 	}
 	before := offsite.BackupOf(all)
-	at, plan, err := backupSettings(in, before)
+	at, plan, err := backupSettings(in, all)
 	if err != nil {
 		return out, err
 	}
@@ -111,23 +111,29 @@ func (s *Server) backupStore(ctx context.Context) string {
 	return ""
 }
 
-// backupSettings returns the settings of a request, completed by those of the backup until now, which may be nil.
-func backupSettings(in *admin.BackupSpec, before *offsite.Attachment) (at repository.Location, plan offsite.Schedule, err error) {
+// backupSettings returns the settings of a request, completed by those of the backup until now, or of the one that it continues.
+func backupSettings(in *admin.BackupSpec, all []*offsite.Attachment) (at repository.Location, plan offsite.Schedule, err error) {
 	plan = offsite.Schedule{Every: offsite.DefaultEvery, KeepDays: offsite.DefaultKeepDays}
+	before := offsite.BackupOf(all)
 	if before != nil {
 		at, plan = before.Location, *before.Backup
-	}
-	if in.EverySeconds != nil {
-		plan.Every = status.Duration(*in.EverySeconds)
-	}
-	if in.KeepDays != nil {
-		plan.KeepDays = *in.KeepDays
 	}
 	switch {
 	case in.Location != "":
 		at, err = repository.ParseLocation(in.Location)
 	case before == nil:
 		err = errs.New(errs.InvalidArgument, "", "", "the store has no backup yet: specify SITE/BUCKET, with a name from 'cairn site list'")
+	}
+	for _, a := range all {
+		if a.Location == at && a.Stopped != nil {
+			plan = *a.Stopped
+		}
+	}
+	if in.EverySeconds != nil {
+		plan.Every = status.Duration(*in.EverySeconds)
+	}
+	if in.KeepDays != nil {
+		plan.KeepDays = *in.KeepDays
 	}
 	if err == nil && in.BytesPerSecond != nil {
 		err = site.CheckLimit(at.Site, *in.BytesPerSecond)

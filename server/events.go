@@ -16,6 +16,7 @@ func (s *Server) eventHandlers() []admin.Handler {
 		admin.ListEventTargets.Handle(admin.NoRequest(s.core.Events.ListTargets)),
 		admin.PutEventTarget.Handle(s.putEventTarget),
 		admin.RemoveEventTarget.Handle(func(ctx context.Context, in admin.RemoveTargetRequest) error {
+			s.warnAlarmTarget(ctx, in.Name)
 			return s.core.Events.RemoveTarget(ctx, in.Name, in.Force)
 		}),
 		admin.TestEventTarget.Handle(s.core.Events.TestTarget),
@@ -63,6 +64,9 @@ func (s *Server) putEventTarget(ctx context.Context, spec *admin.TargetSpec) err
 	}
 	for name, value := range spec.Settings {
 		t.Settings = append(t.Settings, &metapb.KV{Name: name, Value: value})
+	}
+	if spec.Replace {
+		s.warnAlarmTarget(ctx, spec.Name)
 	}
 	return s.core.Events.AddTarget(ctx, t, spec.Secrets, spec.Replace)
 }

@@ -100,7 +100,7 @@ func TestRevokedKeyGetsNoFurtherRound(t *testing.T) {
 
 	l.revoke("ROOTKEY", "other")
 	l.wantStopped("other")
-	const wayOut = "cairn site add other --replace"
+	const wayOut = "add it again with --replace"
 	before := other.requests.Load()
 	_, startErr := admin.StartBackup.Call(t.Context(), l.admin, &admin.BackupSpec{})
 	_, assignErr := admin.AssignBucket.Call(t.Context(), l.admin, &admin.BucketAssignment{Assign: "GLACIER=other/cold"})
@@ -166,7 +166,7 @@ func TestStoppedSiteGetsItsQueueWhenItIsAddedAgain(t *testing.T) {
 	l.wants(200, "root", "PUT", "/team/after", nil)
 	wait.Until(t, time.Minute, "the cause in the status", func() bool {
 		all, err := admin.GetReplication.Call(t.Context(), l.admin, "team")
-		return err == nil && all[0].Pending == 1 && strings.Contains(all[0].Error, "cairn site add east --replace")
+		return err == nil && all[0].Pending == 1 && strings.Contains(all[0].Error, "add it again with --replace")
 	})
 	east.wants(404, "root", "GET", "/team/after", nil)
 	l.putSite(l.admin, "east", "cairn", east.s3)

@@ -396,7 +396,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Site {{ $labels.subject }} is stopped"
-          action: "Its backup, tiers and replication send nothing. If you trust its endpoint and the buckets there, add it again with 'cairn site add {{ $labels.subject }} --replace'. Otherwise, end its uses, and remove it"
+          action: "Its backup, tiers and replication send nothing. If you trust its endpoint and the buckets there, add it again with --replace: see 'cairn site add --help'. Otherwise, end its uses, and remove it"
       - alert: CairnReplicationInterrupted
         expr: max by (job, subject) (cairn_condition{condition="replication-interrupted"}) > 0
         for: 5m
@@ -496,13 +496,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Rounds of the backup are missing in {{ $labels.subject }}"
-          action: "Check that no rule or program deletes objects there. 'cairn backup list' shows the rounds that are left. This ends when you put the files back, or when the rounds would have expired"
+          action: "Check that no rule or program deletes objects there. 'cairn backup list' shows the rounds that are left. This ends with the first round after you have put the files back, or when the rounds would have expired"
       - alert: CairnBackupChanged
         expr: max by (job, subject) (cairn_condition{condition="backup-changed"}) > 0
         labels: {severity: warning}
         annotations:
           summary: "The backup to {{ $labels.subject }} protects less than before"
-          action: "If nobody has intended that, a key has leaked: see docs/failures/leaked-key.md. Earlier rounds keep their retention. This ends seven days after the change, or when it is undone"
+          action: "If nobody has intended that, a key has leaked: see docs/failures/leaked-key.md. Earlier rounds keep their retention. This ends seven days after the change, or when the former schedule is back"
       - alert: CairnBackupShrunk
         expr: max by (job, subject) (cairn_condition{condition="backup-shrunk"}) > 0
         labels: {severity: warning}

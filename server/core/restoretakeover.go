@@ -127,7 +127,7 @@ func (r *storeRestore) registerSource(ctx context.Context, c *Core) error {
 		given.BytesPerSecond = all[i].BytesPerSecond
 		r.note("Site %s keeps its endpoint for its other uses, and the bucket of this round is now at site %s.", all[i].Name, given.Name)
 	}
-	if err := c.Sites.Put(ctx, given, true); err != nil {
+	if err := c.Sites.PutInPlaceOf(ctx, given, source.Location.Site); err != nil {
 		return err
 	}
 	return c.Offsite.Change(ctx, func(attachments []*offsite.Attachment) error {

@@ -70,7 +70,7 @@ type FullerRound struct {
 	Bytes int64     `json:"bytes"`
 }
 
-// BackupPlan estimates what the next round must fetch from tiers. All figures are upper bounds.
+// BackupPlan estimates what the next round must fetch from tiers.
 type BackupPlan struct {
 	Classes       []string `json:"classes,omitempty"` // in tiers, which the backup copies
 	DownloadBytes int64    `json:"download_bytes"`

@@ -94,6 +94,7 @@ func TestOffsiteBackupWorksAsTheManualSays(t *testing.T) {
 		}
 		s.says(true, "cairn status", "backups are stopped")
 		s.says(true, "cairn site list", "19.1 MiB/s")
+		s.says(true, "cairn backup start cloud/acme-backup --plan", "every 6 hours, and keep each round for 90 days")
 		s.says(true, "cairn backup start cloud/acme-backup --wait", "The passphrase exists since")
 		s.do("cairn backup stop")
 		s.do("cairn site remove cloud --yes")

@@ -89,7 +89,7 @@ func TestRehearsalBesideAPairHasNoEffectOnIt(t *testing.T) {
 	east.awaitObject("tuesday")
 
 	spare, out := cloud.restoreAndStart()
-	wantText(t, out, "'cairn site add east --replace'")
+	wantText(t, out, "secret key of site east")
 	spare.put("before", 100, nil)
 	spare.cairn("confirm", "--yes")
 	spare.put("after", 100, nil)
@@ -98,8 +98,8 @@ func TestRehearsalBesideAPairHasNoEffectOnIt(t *testing.T) {
 	if homes := spare.homes(); homes.Mirror != nil || len(homes.Homes) > 0 || homes.Closed != "" {
 		t.Errorf("the restored store has the role and homes %+v, want none", homes)
 	}
-	spare.awaitStatus("'cairn site add east --replace'")
-	refused(t, "'cairn site add east --replace'", "site", "test", "east", "--data-dir", spare.dir)
+	spare.awaitStatus("secret key of site east")
+	refused(t, "secret key of site east", "site", "test", "east", "--data-dir", spare.dir)
 	time.Sleep(3 * time.Second) // a store with a role contacts its peer at its start, and a second after each change
 
 	west.put("wednesday", 100, nil)
@@ -201,6 +201,28 @@ func TestRestoredStoreSendsNothingBeforeItsConfirmation(t *testing.T) {
 	wait.Until(t, restorePatience, "the held messages", func() bool { return messages.Load() > 0 })
 }
 
+func TestRevocationInARestoredStoreStopsTheSiteThatTheKeyHasUsed(t *testing.T) {
+	t.Parallel()
+	cloud, original, _ := startWithBackup(t)
+	original.Stop()
+	restored, _ := cloud.restoreAndStart()
+	wantText(t, restored.cairn("user", "revoke", original.root.AccessKey, "--yes"), "site cloud, with its backup")
+	restored.awaitStatus("Site cloud is stopped")
+}
+
+func TestTargetOfAlarmsIsToldBeforeItLosesThem(t *testing.T) {
+	t.Parallel()
+	_, s, _ := startWithBackup(t)
+	messages := s.addTarget()
+	for _, silence := range [][]string{{"alarms", "tell"}, {"events", "target", "remove", "hooks", "--yes"}} {
+		s.cairn("alarms", "tell", "hooks")
+		before := messages.Load()
+		if s.cairn(silence...); messages.Load() == before {
+			t.Errorf("the target has got no message for %q", silence)
+		}
+	}
+}
+
 // editSystemRows replaces the pieces of a round's system group with ones in which edit has changed the values.
 func editSystemRows(t *testing.T, archive *offsiterestore.Archive, m *repository.Manifest, edit func(key, value []byte) []byte) {
 	system := m.Groups[len(m.Groups)-1].Pieces
@@ -258,7 +280,7 @@ func TestRoundsHaveNoRootOrSiteSecretsAndEarlierOnesAreNotUsed(t *testing.T) {
 	wantNoAccess(t, restored.url, west.root)
 	restored.cairn("confirm", "--yes")
 	wantNoAccess(t, restored.url, west.root)
-	restored.awaitStatus("'cairn site add east --replace'", "site add cloud")
+	restored.awaitStatus("secret key of site east", "secret key of site cloud")
 }
 
 func TestSessionOfTheOriginalsRootEndsWithTheRestore(t *testing.T) {
@@ -312,7 +334,7 @@ func TestImportOfARestoredStoreContinuesWithItsKeyAndTheConfirmation(t *testing.
 	old.put("tuesday", 100, nil)
 
 	restored, out := cloud.restoreAndStart()
-	wantText(t, out, "repeat 'cairn import start'")
+	wantText(t, out, "start the import again")
 	restored.cairn("confirm", "--yes")
 	restored.cairn(start...)
 	restored.awaitObject("tuesday")

@@ -216,7 +216,7 @@ func TestRestoredStoreKeepsItsTierBringsTheRestHomeAndReplicatesOnRequest(t *tes
 	cfg = offsiteConfig(t.TempDir())
 	out := cairn(t, cloud.restore("--data-dir", cfg.DataDir)...)
 	wantText(t, out, "This store is independent")
-	wantText(t, out, "'cairn site add cloud --replace'")
+	wantText(t, out, "secret key of site cloud")
 	accounts := filepath.Join(cfg.DataDir, "restored-accounts.yaml")
 	cairn(t, "credentials", "--data-dir", cfg.DataDir, "--config", accounts)
 	text, err := os.ReadFile(accounts)
@@ -286,8 +286,15 @@ func TestBackupOfAnEmptyReplacementIsNotRestoredByDefault(t *testing.T) {
 	cloud, original, _ := startWithBackup(t)
 	original.Stop()
 	time.Sleep(time.Second) // listings have whole seconds
-	cloud.backUp(startOffsiteStore(t, offsiteConfig(t.TempDir())))
-	refused(t, "of an earlier store", cloud.restore("--data-dir", t.TempDir())...)
+	replacement := startOffsiteStore(t, offsiteConfig(t.TempDir()))
+	cloud.backUp(replacement)
+	replacement.awaitStatus("has shrunk to less than half")
+	refused(t, "choose one with --round", cloud.restore("--data-dir", t.TempDir())...)
+	now, err := replacement.Status(t.Context())
+	testkit.Must(t, err)
+	replacement.cairn("backup", "forget", now.Offsite[0].Others[0].Writer, "--yes")
+	replacement.cairn("backup", "start", "--wait")
+	refused(t, "choose one with --round", cloud.restore("--data-dir", t.TempDir())...)
 }
 
 func TestDrillServesReadsAndChangesNothing(t *testing.T) {

@@ -75,6 +75,26 @@ func TestKeyForOnlyTheBackupLeavesTheTierItsOwn(t *testing.T) {
 	wantObjects(t, restored.s3, want)
 }
 
+func TestRestoredStoreUsesItsIntactTierAgainWithoutATransfer(t *testing.T) {
+	t.Parallel()
+	cloud, original, want := startWithBackup(t)
+	cloud.assignTier(original)
+	original.awaitOnlyIn("cloud/acme-cold", true)
+	original.awaitNoGarbage()
+	original.cairn("backup", "start", "--wait")
+	original.Stop()
+	cloud.deny.Store(new(func(r *http.Request) bool {
+		return r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/acme-cold/data/")
+	}))
+	cfg := quickSettings(t.TempDir())
+	cairn(t, cloud.restore("--data-dir", cfg.DataDir)...)
+	restored := startOffsiteStore(t, cfg)
+	wantText(t, restored.cairn("confirm", "--yes"), "downloads from the backup what they lack")
+	restored.awaitOnlyIn("cloud/acme-cold", true)
+	restored.awaitOnlyIn("cloud/acme-backup", false)
+	wantObjects(t, restored.s3, want)
+}
+
 func TestRestoredMetadataFindsDataThatHasMovedToATierSince(t *testing.T) {
 	t.Parallel()
 	cloud, original, want := startWithBackup(t)

@@ -106,7 +106,7 @@ func (c *userRevokeCmd) print(w io.Writer, r admin.RevokedCredentials, deleted, 
 	}
 	if len(r.Sites) > 0 {
 		terminal.Fprintln(w, "A stopped site receives nothing. If you trust its endpoint and the buckets there, "+
-			"add it again with 'cairn site add NAME --replace'.")
+			"add it again with --replace: see 'cairn site add --help'.")
 	}
 	if len(r.UntracedSites) > 0 {
 		terminal.Fprintf(w, "These sites keep receiving data, because cairn has no record of their creator: %s. "+

@@ -1,6 +1,7 @@
 package offsite
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -31,6 +32,8 @@ type Attachment struct {
 	Location  repository.Location `json:"location"`
 	SealedKey []byte              `json:"sealed_key"`
 	KeyFile   []byte              `json:"key_file"` // is written again if the provider loses it
+	// EarlierKeyFiles are kept like KeyFile, so that no added passphrase takes the place of the operator's.
+	EarlierKeyFiles [][]byte `json:"earlier_key_files,omitempty" since:"9"`
 	// PassphraseSet is when KeyFile got its passphrase, or when the store first opened it.
 	PassphraseSet time.Time `json:"passphrase_set"`
 
@@ -40,7 +43,11 @@ type Attachment struct {
 	LeftOut bool `json:"left_out,omitempty" since:"9"`
 	// Former is the backup into this repository before it was last weakened.
 	Former *FormerBackup `json:"former,omitempty" since:"9"`
+	// Stopped is the last schedule of a backup that no longer goes here.
+	Stopped *Schedule `json:"stopped,omitempty" since:"9"`
 }
+
+func (a *Attachment) keyFiles() [][]byte { return append(slices.Clone(a.EarlierKeyFiles), a.KeyFile) }
 
 // getsRounds reports whether the store writes to the repository. One that it has left gets nothing, even while data comes home
 // from there: its passphrase may have leaked, and a round has the store's keys.
@@ -171,12 +178,19 @@ func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase
 			return Attached{}, err
 		}
 		key = known.Key
-		if _, err := keyfile.Open(all[i].KeyFile, passphrase); err == nil {
+		opens := func(file []byte) bool {
+			_, err := keyfile.Open(file, passphrase)
+			return err == nil
+		}
+		if slices.ContainsFunc(all[i].keyFiles(), opens) {
 			out.KeyFile, out.PassphraseSet = all[i].KeyFile, all[i].PassphraseSet
+		} else if err := b.CheckRoomForKeyFile(ctx); err != nil {
+			return Attached{}, err
 		}
 	case used && passphrase == "":
 		return Attached{}, errs.New(errs.InvalidState, operation, at.String(),
-			"another store has written there: add --passphrase with its passphrase to share the bucket, or choose an empty prefix")
+			"another store has written there. To get its data back, see 'cairn restore store --help'. "+
+				"Otherwise, choose an empty prefix, or add --passphrase with its passphrase to share the bucket")
 	case used:
 		opened, file, err := b.Open(ctx, passphrase)
 		if err != nil {
@@ -213,6 +227,16 @@ func (s *Service) Attach(ctx context.Context, at repository.Location, passphrase
 	return out, s.record(ctx, out.Attachment, key)
 }
 
+// succeed takes over the uses and key files of the same repository.
+func (a *Attachment) succeed(before *Attachment) {
+	next := *before
+	next.Location, next.SealedKey = a.Location, a.SealedKey
+	if !slices.ContainsFunc(before.keyFiles(), func(file []byte) bool { return bytes.Equal(file, a.KeyFile) }) {
+		next.EarlierKeyFiles, next.KeyFile, next.PassphraseSet = before.keyFiles(), a.KeyFile, a.PassphraseSet
+	}
+	*a = next
+}
+
 // record stores an attachment with its key. A repository that was copied to another location keeps its uses.
 func (s *Service) record(ctx context.Context, a *Attachment, key *repository.Key) error {
 	sealer, err := s.cfg.Key(ctx)
@@ -228,8 +252,8 @@ func (s *Service) record(ctx context.Context, a *Attachment, key *repository.Key
 		var hasMoved bool
 		for _, other := range all {
 			if other.ID == a.ID {
-				a.Backup, a.Classes, a.LeftOut, a.Former = other.Backup, other.Classes, other.LeftOut, other.Former
 				hasMoved = other.Location != a.Location
+				a.succeed(other)
 			} else if other.Location == a.Location {
 				return errs.New(errs.Conflict, operation, a.Location.String(), "another command has just begun to use this bucket: try again")
 			}

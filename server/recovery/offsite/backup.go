@@ -41,10 +41,8 @@ type FormerBackup struct {
 	Changed  time.Time `json:"changed"`
 }
 
-// isRecent reports whether the status mentions the change. f may be nil.
-func (f *FormerBackup) isRecent(now time.Time) bool {
-	return f != nil && now.Sub(f.Changed).Abs() < weakenedFor
-}
+// isRecent reports whether the status mentions a change.
+func isRecent(changed, now time.Time) bool { return now.Sub(changed).Abs() < weakenedFor }
 
 // Check returns InvalidArgument with what to correct, or nil.
 func (c Schedule) Check() error {
@@ -77,12 +75,17 @@ func (c Schedule) weakenings(next *Schedule) (all []string) {
 // setBackup replaces the schedule with next, which may be nil, and remembers one that has protected more.
 func (a *Attachment) setBackup(next *Schedule, now time.Time) {
 	before := a.Backup
+	if next != nil {
+		a.Stopped = nil
+	} else if before != nil {
+		a.Stopped = before
+	}
 	a.Backup = next
 	if before == nil || len(before.weakenings(next)) == 0 {
 		return
 	}
 	strongest := *before
-	if a.Former.isRecent(now) {
+	if a.Former != nil && isRecent(a.Former.Changed, now) {
 		former := a.Former.Schedule
 		strongest.Every, strongest.KeepDays = min(before.Every, former.Every), max(before.KeepDays, former.KeepDays)
 		isCopied := func(class storage.StorageClass) bool { return !slices.Contains(former.Without, class) }
@@ -92,18 +95,45 @@ func (a *Attachment) setBackup(next *Schedule, now time.Time) {
 }
 
 // describeChange returns how the backup into a repository was recently weakened, or nil.
-func (a *Attachment) describeChange(all []*Attachment, now time.Time) *status.BackupChange {
-	if !a.Former.isRecent(now) {
+func (a *Attachment) describeChange(all []*Attachment, st *State, now time.Time) *status.BackupChange {
+	var change status.BackupChange
+	add := func(at time.Time, what ...string) {
+		if len(what) == 0 || !isRecent(at, now) {
+			return
+		}
+		if change.What = append(change.What, what...); at.After(change.At) {
+			change.At = at
+		}
+	}
+	switch other := BackupOf(all); {
+	case a.Former == nil:
+	case other != nil && other != a:
+		add(a.Former.Changed, "was replaced by one to "+other.Location.String())
+	default:
+		add(a.Former.Changed, a.Former.Schedule.weakenings(a.Backup)...)
+	}
+	if a.Backup != nil {
+		add(st.Redirected, "has got another endpoint or place")
+	}
+	if a.Backup != nil && len(a.EarlierKeyFiles) > 0 {
+		add(a.PassphraseSet, "has got another passphrase")
+	}
+	if len(change.What) == 0 {
 		return nil
 	}
-	what := a.Former.Schedule.weakenings(a.Backup)
-	if len(what) == 0 {
-		return nil
+	return &change
+}
+
+// since returns Schedule.Since for a start. A backup continues if its stop is still reported, so that a stop and a start hide neither
+// its lost rounds nor its lateness.
+func (a *Attachment) since(now time.Time) time.Time {
+	switch {
+	case a.Backup != nil:
+		return a.Backup.Since
+	case a.Stopped != nil && a.Former != nil && isRecent(a.Former.Changed, now):
+		return a.Stopped.Since
 	}
-	if other := BackupOf(all); other != nil && other != a {
-		what = []string{"was replaced by one to " + other.Location.String()}
-	}
-	return &status.BackupChange{At: a.Former.Changed, What: what}
+	return now
 }
 
 // CheckSchedule returns the error that StartBackup would, for a repository that need not be attached yet.
@@ -167,11 +197,9 @@ func (s *Service) StartBackup(ctx context.Context, id repository.ID, plan Schedu
 	return s.change(ctx, func(t *rows.Tx, all []*Attachment) error {
 		present, now := BackupOf(all), s.cfg.Now().UTC()
 		isNew := present == nil || present.ID != id
-		if plan.Since = now; !isNew {
-			plan.Since = present.Backup.Since
-		}
 		for _, a := range all {
 			if a.ID == id {
+				plan.Since = a.since(now)
 				a.setBackup(&plan, now)
 				continue
 			}
@@ -202,4 +230,19 @@ func BackupOf(all []*Attachment) *Attachment {
 		return all[i]
 	}
 	return nil
+}
+
+// notePlace sets State.Place. The rounds may have been copied to the new one, so nothing else shows such a change.
+func (r *round) notePlace(ctx context.Context) error {
+	at, err := r.cfg.Sites.Get(ctx, r.of.Location.Site)
+	place := fmt.Sprintf("%s/%s/%s", at.Endpoint, r.of.Location.Bucket, r.of.Location.Prefix)
+	if err != nil || r.kind != repository.Backup || place == r.was.Place {
+		return err
+	}
+	return r.update(ctx, r.of.ID, func(st *State) {
+		if st.Place != "" {
+			st.Redirected = r.cfg.Now().UTC()
+		}
+		st.Place = place
+	})
 }

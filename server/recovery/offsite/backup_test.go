@@ -12,6 +12,8 @@ import (
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/status"
 	"cairn/storage"
+	"cairn/storage/base/errs"
+	testtier "cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -71,6 +73,38 @@ func TestWeakenedBackupIsReportedForAWeekOrUntilItIsUndone(t *testing.T) {
 	}
 }
 
+func TestAnotherEndpointIsReportedEvenIfItHasTheRounds(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		cloud, err := f.Sites.Get(f.t.Context(), "cloud")
+		f.must(err)
+		cloud.Endpoint = "http://elsewhere"
+		f.must(f.Sites.Put(f.t.Context(), cloud, true))
+		f.round()
+		f.wantCondition("backup-changed", true, "after a round there")
+	})
+}
+
+func TestAddedPassphrasesAreReportedAndNeverDisplaceAnEarlierOne(t *testing.T) {
+	testtier.CI(t)
+	withBackup(t, func(f *fixture) {
+		var err error
+		for i := 0; i < 40 && err == nil; i++ {
+			_, err = f.Offsite.Attach(f.t.Context(), f.repo.Location, fmt.Sprint("passphrase number ", i))
+		}
+		if !errs.Is(err, errs.InvalidState) {
+			f.t.Errorf("the last passphrase is added with %v, want InvalidState", err)
+		}
+		f.wantCondition("backup-changed", true, "with more passphrases")
+		before := len(f.provider.names("keys/"))
+		f.provider.remove("keys/")
+		f.round()
+		_, _, err = f.repo.Open(f.t.Context(), "passphrase number 0")
+		if now := len(f.provider.names("keys/")); err != nil || now != before {
+			f.t.Errorf("%d of %d key files are back, and the first passphrase gives %v", now, before, err)
+		}
+	})
+}
+
 func TestRoundWithLessThanHalfTheDataIsReportedWhileAFullerOneIsKept(t *testing.T) {
 	for name, lose := range map[string]func(f *fixture, deleteSome func(n int)){
 		"at once": func(_ *fixture, deleteSome func(int)) { deleteSome(6) },
@@ -79,6 +113,18 @@ func TestRoundWithLessThanHalfTheDataIsReportedWhileAFullerOneIsKept(t *testing.
 				deleteSome(1)
 				f.round()
 			}
+		},
+		"in two steps": func(f *fixture, deleteSome func(int)) {
+			deleteSome(9)
+			f.round()
+			deleteSome(1)
+		},
+		"into a class that is left out": func(f *fixture, _ func(int)) {
+			f.leaveOutCold()
+			for key := range f.want {
+				f.putCold(key)
+			}
+			f.assign("cold").until("the data", hasData)
 		},
 		"after a shorter retention": func(f *fixture, deleteSome func(int)) {
 			f.schedule(1)

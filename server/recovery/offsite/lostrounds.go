@@ -42,7 +42,7 @@ func (r *round) recordLostRound(ctx context.Context, listed repository.Rounds, f
 }
 
 // isOfThisBackup reports whether a round, which may be nil, is from after the last start. The rounds of a backup that was stopped
-// are the operator's to delete.
+// for longer than its alarm lasts are the operator's to delete.
 func (r *round) isOfThisBackup(s *Summary) bool {
 	return s != nil && !s.Ended.Before(r.of.Backup.Since)
 }
@@ -59,8 +59,19 @@ func laterNews(known, found *LostRound, listed repository.Rounds) *LostRound {
 	return found
 }
 
+// lostRound reports a loss for the longest retention, because earlier rounds may be lost too.
 func (r *round) lostRound(name repository.RoundName, began time.Time) *LostRound {
-	return &LostRound{Name: name, Began: began, Until: r.cfg.Now().UTC().AddDate(0, 0, name.KeepDays)}
+	keepDays := name.KeepDays
+	for _, earlier := range r.was.Fullest {
+		keepDays = max(keepDays, earlier.Name.KeepDays)
+	}
+	return &LostRound{Name: name, Began: began, Until: r.cfg.Now().UTC().AddDate(0, 0, keepDays)}
+}
+
+// isWithinRetention reports whether Manifest.Previous should still exist. In a copy of the bucket, the provider's dates are too late,
+// so the store's must agree.
+func isWithinRetention(m *repository.Manifest, round repository.Round, listed repository.Rounds, now time.Time) bool {
+	return listed.WouldKeep(*m.Previous, round) && now.Before(m.Ended.AddDate(0, 0, m.Previous.KeepDays))
 }
 
 // mayHaveLostFiles reports whether all manifests are worth reading: once a day, and if the bucket is not as the last round left it.
@@ -72,14 +83,14 @@ func (r *round) mayHaveLostFiles(listed repository.Rounds, files repository.File
 	return r.prunes() || hasShrunk || mayBeBack || r.foundDamage
 }
 
-// findLostRound returns the latest backup round of this store that lacks a file within its retention, or nil.
+// findLostRound returns the latest backup round that lacks a file within its retention, or nil.
 func (r *round) findLostRound(ctx context.Context, listed repository.Rounds, files repository.Files) (*LostRound, error) {
 	expired, exists := listed.Expired(), map[repository.RoundName]bool{}
 	for _, round := range listed {
 		exists[round.RoundName] = true
 	}
 	for _, round := range slices.Backward(listed) {
-		if round.Kind != repository.Backup || round.Writer != r.was.Issued.Writer || expired[round.RoundName] {
+		if round.Kind != repository.Backup || expired[round.RoundName] {
 			continue
 		}
 		m, err := r.repo.Manifest(ctx, round.RoundName)
@@ -91,7 +102,7 @@ func (r *round) findLostRound(ctx context.Context, listed repository.Rounds, fil
 			return nil, err
 		case r.lacksCopies(m, files):
 			return r.lostRound(m.Name, m.Began), nil
-		case m.Previous != nil && !exists[*m.Previous] && listed.WouldKeep(*m.Previous, round):
+		case m.Previous != nil && !exists[*m.Previous] && isWithinRetention(m, round, listed, r.cfg.Now()):
 			return r.lostRound(*m.Previous, time.Time{}), nil
 		}
 	}

@@ -84,11 +84,51 @@ func TestPrunedRoundsAreNotReportedAsLost(t *testing.T) {
 	})
 }
 
-func TestRoundsOfAStoppedBackupMayBeDeleted(t *testing.T) {
+func TestStopAndStartHideNoLostRounds(t *testing.T) {
 	withBackup(t, func(f *fixture) {
 		f.must(f.Offsite.StopBackup(f.t.Context()))
 		f.provider.remove("")
 		time.Sleep(time.Second)
+		f.schedule(30)
+		f.wantLostRounds(true)
+	})
+}
+
+func TestLossIsReportedForTheLongestRetention(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.schedule(365)
+		f.schedule(1)
+		f.skip(day)
+		f.provider.remove("rounds/")
+		f.round()
+		f.skip(30 * day)
+		f.wantLostRounds(true)
+	})
+}
+
+func TestCompleteCopyOfTheBucketHasNoLostRounds(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		for range 5 {
+			f.skip(10 * day)
+		}
+		f.provider.with(func() {
+			for name, file := range f.provider.files {
+				f.provider.files[name] = fakeFile{file.data, time.Now().Add(f.provider.ahead)}
+			}
+		})
+		f.skip(day)
+		f.wantLostRounds(false)
+		if problems := f.verify().Problems; len(problems) > 0 {
+			f.t.Errorf("the verification finds %+v", problems)
+		}
+	})
+}
+
+func TestRoundsOfABackupThatWasStoppedForAWeekMayBeDeleted(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.must(f.Offsite.StopBackup(f.t.Context()))
+		f.provider.remove("")
+		f.skip(7 * day)
 		f.must(f.Offsite.StartBackup(f.t.Context(), f.repo.Key.ID, offsite.Schedule{Every: day, KeepDays: 30}))
 		f.round()
 		f.wantLostRounds(false)

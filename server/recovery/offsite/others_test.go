@@ -14,6 +14,7 @@ import (
 	"cairn/server/status"
 	"cairn/storage"
 	"cairn/storage/base/errs"
+	testtier "cairn/test/testkit/tier"
 	"cairn/test/testkit/wait"
 )
 
@@ -72,6 +73,29 @@ func TestCompleteRoundHasTheDataOfTiersAndSendsNothingTwice(t *testing.T) {
 		f.provider.remove("cold/")
 		f.wantContents(summary.Name, f.want)
 	})
+}
+
+func TestRoundDownloadsTheDataOfATierAboutOnce(t *testing.T) {
+	testtier.CI(t)
+	for _, size := range []int{60 << 10, 900 << 10} {
+		withBackup(t, func(f *fixture) {
+			const total = 45 << 20
+			body := make([]byte, size)
+			_, _ = f.random.Read(body) // never fails
+			for i := range total / size {
+				f.must(f.bucket.PutInClass(f.t.Context(), fmt.Sprint("key", i), storage.StandardIA, body))
+			}
+			cold := f.assign("cold")
+			cold.until("the data", func(st *offsite.State) bool { return st.OnlyBytes == int64(total/size*size) })
+			time.Sleep(time.Minute)
+			before := cold.state().Requests.ReceivedBytes
+			f.round()
+			time.Sleep(time.Minute)
+			if got := cold.state().Requests.ReceivedBytes - before; got > total*12/10 {
+				f.t.Errorf("with objects of %d bytes, the round has downloaded %d bytes for %d", size, got, total)
+			}
+		})
+	}
 }
 
 func TestRoundIsIncompleteWhileATierSuppliesNoData(t *testing.T) {
@@ -173,6 +197,38 @@ func TestBackupHealsATierThatHasLostData(t *testing.T) {
 					f.t.Errorf("the object has not left the backup, or is still reported: %+v, %+v", st, cold.state())
 				}
 				f.wantContents(f.round().Name, f.want)
+			})
+		})
+	}
+}
+
+func TestOutageOfAFormerTierGivesUpNoDataForACopyThatIsUnreadable(t *testing.T) {
+	for name, archived := range map[string]bool{"damaged": false, "archived": true} {
+		t.Run(name, func(t *testing.T) {
+			withBackup(t, func(f *fixture) {
+				f.putWanted("key")
+				f.assign("cold").until("the data", hasData)
+				f.round()
+				pack, back := f.provider.names("data/")[0], time.Now().Add(5*time.Minute)
+				f.provider.with(func() {
+					f.provider.files[pack].data[100] ^= 1
+					f.provider.serves = func(w http.ResponseWriter, r *http.Request) bool {
+						switch {
+						case strings.Contains(r.URL.Path+r.URL.Query().Get("prefix"), "cold/") && time.Now().Before(back):
+							http.Error(w, "<Error><Code>InvalidAccessKeyId</Code></Error>", http.StatusForbidden)
+						case archived && strings.HasSuffix(r.URL.Path, pack):
+							if r.Method == http.MethodPost {
+								f.t.Error("a retrieval was requested")
+							}
+							http.Error(w, "<Error><Code>InvalidObjectState</Code></Error>", http.StatusForbidden)
+						default:
+							return false
+						}
+						return true
+					}
+				})
+				f.endTier()
+				wait.Until(f.t, time.Hour, "the data on the drives", func() bool { return len(f.chunksOf("key")) > 0 })
 			})
 		})
 	}

@@ -25,8 +25,6 @@ const linksAtOnce = 16
 // that were freed when their data moved to a tier. And a store from a tier's round lacks the data that its backup has. The
 // rounds that the store does not remember name that data under the same write. Any one of them may be the only one that does,
 // because the object may have been deleted before the next.
-//
-// In the same way, a backup heals the rows whose data a tier has lost. The mover then takes that data to the place of its class.
 type relink struct {
 	*Service
 	repo         *repository.Repository
@@ -37,39 +35,29 @@ type relink struct {
 	unfoundBytes *int64 // see State
 	// others list the repositories from which data can have moved to this one. A former tier has none, and so takes no data back.
 	others map[repository.ID]func() (repository.Files, error)
-	heals  bool
-	tiers  map[repository.ID]bool // the others that have a class, so that an outage is no reason to give up their data
+	// wants reports whether a row should take the saved chunks in place of its data.
+	wants func(ctx context.Context, saved *rangestate.DataRow, data *metapb.Data, hasMoved bool) bool
 }
 
-// requestHealing has the backup searched for data that this round's repository cannot supply.
-func (r *round) requestHealing(ctx context.Context) {
-	if backup := BackupOf(r.all); backup != nil && backup.ID != r.of.ID {
-		_ = r.update(ctx, backup.ID, func(st *State) { st.Heals = true }) // otherwise, the status goes on reporting the loss
-		r.Wake()
-	}
+func (s *Service) newRelink() *relink {
+	r := &relink{Service: s, searched: map[repository.FileID]bool{}, others: map[repository.ID]func() (repository.Files, error){}}
+	r.wants = r.lacks
+	return r
 }
 
 // runRelink relinks the rows for this era, and records the result. It only reads the repository.
 func (s *Service) runRelink(ctx context.Context, all []*Attachment, a *Attachment) error {
-	era, r := s.cfg.Meta.Era(), &relink{Service: s, searched: map[repository.FileID]bool{}}
+	era, r := s.cfg.Meta.Era(), s.newRelink()
 	was, err := s.State(ctx, a.ID)
 	if err != nil {
 		return err
 	}
-	r.others = map[repository.ID]func() (repository.Files, error){}
-	r.heals, r.tiers = was.Heals, map[repository.ID]bool{}
 	for _, other := range all {
-		r.tiers[other.ID] = len(other.Classes) > 0
 		if other.ID != a.ID && (a.getsRounds() || was.Last == nil) {
 			r.others[other.ID] = sync.OnceValues(func() (repository.Files, error) { return s.intactFiles(ctx, other.ID) })
 		}
 	}
 	err = r.run(ctx, a.ID, was)
-	if r.heals && r.linkedBytes.Load() > 0 {
-		for id := range r.others {
-			_, _ = s.RequestRound(ctx, id) // which counts their losses again; otherwise, the daily one does
-		}
-	}
 	if err != nil && ctx.Err() == nil && !a.getsRounds() { // an operator may have deleted the bucket
 		r.skipped, err = err, nil
 	}
@@ -77,7 +65,6 @@ func (s *Service) runRelink(ctx context.Context, all []*Attachment, a *Attachmen
 		now := s.cfg.Now().UTC()
 		if st.RoundFailure = st.RoundFailure.after(err, now); err == nil {
 			st.Relinked, st.UnfoundBytes = era, r.unfoundBytes
-			st.Heals = st.Heals && !r.heals
 			st.SearchFailure = st.SearchFailure.after(r.skipped, now)
 		}
 		if bytes := r.linkedBytes.Load(); bytes > 0 {
@@ -198,7 +185,7 @@ func (r *relink) linkRow(ctx context.Context, key, value []byte, intact map[repo
 	}
 	// A stream has one data key forever, so the row's seal opens these chunks too.
 	sameStream := len(w.Data.Refs()) > 0 && w.Data.Refs()[0].Stream == refs[0].Stream
-	if !sameStream || !r.lacks(ctx, saved.Owner, w.Data, intact[packs[0]].Only) {
+	if !sameStream || !r.wants(ctx, saved, w.Data, intact[packs[0]].Only) {
 		return nil
 	}
 	for _, ref := range refs { // ranges reject old IDs, to keep out packs that no manifest protects
@@ -217,12 +204,11 @@ func (r *relink) linkRow(ctx context.Context, key, value []byte, intact map[repo
 }
 
 // lacks reports whether a row is without its data. Chunks and packs are in doubt only if their data has moved.
-func (r *relink) lacks(ctx context.Context, owner storage.Owner, data *metapb.Data, hasMoved bool) bool {
+func (r *relink) lacks(ctx context.Context, saved *rangestate.DataRow, data *metapb.Data, hasMoved bool) bool {
 	if data.Repository() != 0 {
-		isInDoubt := hasMoved || r.heals
-		return len(data.Offsite[0].Extents) == 0 || (isInDoubt && r.isMissingInOther(data))
+		return len(data.Offsite[0].Extents) == 0 || (hasMoved && r.isMissingInOther(data))
 	}
-	isUnreadable := func(ref *metapb.ChunkRef) bool { return r.cfg.Chunks.CheckReadable(ctx, owner, ref) != nil }
+	isUnreadable := func(ref *metapb.ChunkRef) bool { return r.cfg.Chunks.CheckReadable(ctx, saved.Owner, ref) != nil }
 	return hasMoved && slices.ContainsFunc(data.Chunks, isUnreadable)
 }
 
@@ -233,11 +219,8 @@ func (r *relink) isMissingInOther(data *metapb.Data) bool {
 		return false
 	}
 	files, err := list()
-	if err != nil {
-		return !r.heals || !r.tiers[repository.ID(data.Repository())]
-	}
 	isMissing := func(pack repository.FileID) bool { return files.Packs.Of(pack).Bytes == 0 }
-	return slices.ContainsFunc(repository.PacksOf(data.Offsite), isMissing)
+	return err != nil || slices.ContainsFunc(repository.PacksOf(data.Offsite), isMissing)
 }
 
 // ignoreFaultOfRow drops the errors of a row that was changed, deleted or damaged, so that the others get their turn.

@@ -123,12 +123,17 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if r.repo, err = r.Open(ctx, r.of.ID); err != nil {
 		return nil, err
 	}
+	if err := r.notePlace(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.rejoinTier(ctx); err != nil {
+		return nil, err
+	}
 	job, err := r.plan(ctx)
 	if err != nil {
 		return nil, err
 	}
-	const uploadsForEachCachedPack = 3 // a store with less memory reads the small objects of a tier one by one
-	result, err := job.Run(repository.WithCache(ctx, r.cfg.Packs/uploadsForEachCachedPack))
+	result, err := job.Run(repository.WithCache(ctx, 1))
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +149,7 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 		return nil, err
 	}
 	if r.kind == repository.Backup {
-		m.Previous, m.Fuller = r.previous, fullerThan(r.fullest, m.Totals.Bytes)
+		m.Previous, m.Fuller = r.previous, fullerThan(r.fullest, m.Totals.HeldBytes())
 	}
 	if len(job.LeftOut) > 0 {
 		m.Without = r.of.Backup.Without
@@ -153,8 +158,10 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.repo.KeepKeyFile(ctx, r.of.KeyFile); err != nil {
-		return nil, err
+	for _, file := range r.of.keyFiles() {
+		if err := r.repo.KeepKeyFile(ctx, file); err != nil {
+			return nil, err
+		}
 	}
 	if err := r.putManifest(ctx, r.repo, m, r.kind, r.keepDays()); err != nil {
 		return nil, err
@@ -167,7 +174,7 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 		return nil, err
 	}
 	policy, policyErr := r.repo.Policy(ctx, m.Name, seen.files)
-	if r.kind == repository.Backup {
+	if r.kind == repository.Backup && m.Totals.Uncopied == 0 {
 		r.releasePins(ctx)
 	}
 	summary := summarize(m)
@@ -278,6 +285,11 @@ func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
 	}
 	base, draft := listed.Last(job.Writer, r.kind), listed.Last(job.Writer, repository.Checkpoint)
 	r.fullest = r.was.keptFullest(listed)
+	if r.kind == repository.Backup && r.was.Backup == nil {
+		if r.fullest, err = r.othersLastRounds(ctx, listed, job.Writer); err != nil {
+			return nil, err
+		}
+	}
 	if last := r.was.Backup; r.kind == repository.Backup && r.isOfThisBackup(last) && last.Name.Writer == job.Writer {
 		r.previous = new(last.Name)
 	}

@@ -68,8 +68,10 @@ func (s *Service) workFor(ctx context.Context, a *Attachment, st *State) func(co
 		return s.renewLease
 	case st.RoundFailure.pauses(now):
 		return nil
-	case st.Relinked != s.cfg.Meta.Era(), st.Heals:
+	case st.Relinked != s.cfg.Meta.Era():
 		return s.runRelink
+	case st.Heals:
+		return s.runHealing
 	case !isDue(a, st, now), a.getsRounds() && s.cfg.Confirmed(ctx) != nil:
 		return nil
 	}

@@ -1,10 +1,12 @@
 package offsite
 
 import (
+	"context"
 	"math"
 	"slices"
 
 	"cairn/server/recovery/offsite/repository"
+	"cairn/storage/base/errs"
 )
 
 // fullestMax limits State.Fullest, so that the row stays small.
@@ -19,9 +21,25 @@ func (st *State) keptFullest(listed repository.Rounds) (kept []repository.Fuller
 		}
 	}
 	if last := st.Backup; last != nil && listed.Has(last.Name) {
-		kept = addFullest(kept, repository.FullerRound{Name: last.Name, Began: last.Began, Bytes: last.Totals.Bytes})
+		kept = addFullest(kept, repository.FullerRound{Name: last.Name, Began: last.Began, Bytes: last.Totals.HeldBytes()})
 	}
 	return kept
+}
+
+// othersLastRounds returns the last backup round of each other writer. A store that was started instead of a restore must not
+// take their place quietly.
+func (r *round) othersLastRounds(ctx context.Context, listed repository.Rounds, own repository.Writer) ([]repository.FullerRound, error) {
+	var rounds []repository.FullerRound
+	for _, other := range otherWriters(listed, own) {
+		m, err := r.readIfIntact(ctx, listed.Last(other.Writer, repository.Backup))
+		if err != nil && !errs.Is(err, errs.NotImplemented) {
+			return nil, err
+		}
+		if m != nil && len(rounds) < fullestMax {
+			rounds = append(rounds, repository.FullerRound{Name: m.Name, Began: m.Began, Bytes: m.Totals.HeldBytes()})
+		}
+	}
+	return rounds, nil
 }
 
 // addFullest drops the rounds that a later one can stand for, because it has about as many bytes and stays as long. So neither a
@@ -35,12 +53,13 @@ func addFullest(rounds []repository.FullerRound, later repository.FullerRound) [
 	return append(rounds[:min(len(rounds), fullestMax-1)], later)
 }
 
-// fullerThan returns the latest of the rounds that has over twice these bytes, or nil.
-func fullerThan(rounds []repository.FullerRound, bytes int64) *repository.FullerRound {
-	for _, r := range slices.Backward(rounds) {
-		if r.Bytes > 2*bytes {
-			return &r
+// fullerThan returns the fullest of the rounds if it has over twice these bytes, and otherwise nil.
+func fullerThan(rounds []repository.FullerRound, bytes int64) (fullest *repository.FullerRound) {
+	least := 2*bytes + 1
+	for _, r := range rounds {
+		if r.Bytes >= least {
+			fullest, least = &r, r.Bytes
 		}
 	}
-	return nil
+	return fullest
 }

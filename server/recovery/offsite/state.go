@@ -31,6 +31,9 @@ type State struct {
 	LostRound *LostRound `json:"lost_round,omitempty"`
 	// Fullest are the backup rounds before the last with which the next one is compared, the oldest first: see addFullest.
 	Fullest []repository.FullerRound `json:"fullest,omitempty" since:"9"`
+	// Place is the endpoint and bucket of the last backup round, and Redirected when that last differed from the round before.
+	Place      string    `json:"place,omitempty" since:"9"`
+	Redirected time.Time `json:"redirected,omitzero" since:"9"`
 	// Policy is what the provider has said about the bucket after the last round.
 	Policy repository.Policy `json:"policy,omitzero" since:"9"`
 	// Requested counts the requests for a round, and Served those that came before the last complete one began.
@@ -50,7 +53,7 @@ type State struct {
 	Needs []repository.Location `json:"needs_at,omitempty"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
-	// Heals means that another repository has lost data, so the rounds of this backup are searched for it.
+	// Heals means that another repository cannot supply data, so the rounds of this backup are searched for it.
 	Heals bool `json:"heals,omitempty" since:"9"`
 	// SearchFailure is why that search has skipped a file, or a repository that gets no rounds; nil: it was complete.
 	SearchFailure *Failure `json:"search_failure,omitempty"`

@@ -57,7 +57,7 @@ func (s *Service) eachRelevant(
 		st := states[a.ID]
 		b := s.describe(a, st)
 		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st), held, limits[a.Location.Site]
-		b.Change = a.describeChange(all, s.cfg.Now())
+		b.Change = a.describeChange(all, st, s.cfg.Now())
 		if !a.getsRounds() {
 			b.NeededBy = neededBy[b.Location]
 		}

@@ -251,15 +251,20 @@ func (v *Verification) checkKeyFile(ctx context.Context, l *listing) error {
 	if !l.getsRounds() {
 		return nil
 	}
-	found, err := l.repo.HasKeyFile(ctx, l.KeyFile)
-	if repository.IsFileFault(err) {
-		v.problem(l, "the key file is archived, so a restore would have to wait for it. Let the provider archive only the folder data/")
-		return nil
+	for _, file := range l.keyFiles() {
+		found, err := l.repo.HasKeyFile(ctx, file)
+		if repository.IsFileFault(err) {
+			v.problem(l, "the key file is archived, so a restore would have to wait for it. Let the provider archive only the folder data/")
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if !found {
+			v.problem(l, "the key file is missing or damaged, so the passphrase cannot open the bucket. The next round writes it again")
+		}
 	}
-	if err == nil && !found {
-		v.problem(l, "the key file is missing or damaged, so the passphrase cannot open the bucket. The next round writes it again")
-	}
-	return err
+	return nil
 }
 
 // checkRounds names the kept rounds that lack files. One of a tier is a problem only until the store has written an intact one.
@@ -313,7 +318,7 @@ func (v *Verification) lackOf(ctx context.Context, l *listing, round repository.
 	if err != nil {
 		return "", "", err
 	}
-	if previous := m.Previous; previous != nil && !l.rounds.Has(*previous) && l.rounds.WouldKeep(*previous, round) {
+	if previous := m.Previous; previous != nil && !l.rounds.Has(*previous) && isWithinRetention(m, round, l.rounds, v.Service.cfg.Now()) {
 		v.problem(l, fmt.Sprintf("round %s is missing, although it has not expired. Check that no rule or program deletes objects there",
 			previous.Label()))
 	}

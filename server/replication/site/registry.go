@@ -62,6 +62,15 @@ func New(cfg Config) *Registry { return &Registry{cfg: cfg, links: map[string]*L
 
 // Put stores a site, which then depends only on Site.Origin. Conflict: it exists, and replace is false.
 func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
+	return r.put(ctx, s, replace, "")
+}
+
+// PutInPlaceOf is Put for a site that takes over uses of another one, or of itself, and so depends on the same credentials.
+func (r *Registry) PutInPlaceOf(ctx context.Context, s Site, former string) error {
+	return r.put(ctx, s, true, former)
+}
+
+func (r *Registry) put(ctx context.Context, s Site, replace bool, former string) error {
 	if err := s.Check(); err != nil {
 		return err
 	}
@@ -87,7 +96,7 @@ func (r *Registry) Put(ctx context.Context, s Site, replace bool) error {
 		case !exists && len(all) >= SitesMax:
 			return errs.Newf(errs.EntityTooLarge, "site", s.Name, "a store has at most %d sites: remove one first", SitesMax)
 		}
-		if err := addOrigin(t, s.Name, &originsRow{Added: s.Added}, s.Origin); err != nil {
+		if err := putOrigins(t, &s, former); err != nil {
 			return err
 		}
 		return t.Put(prefix+s.Name, &stored)

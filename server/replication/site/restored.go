@@ -37,10 +37,11 @@ func (r *Registry) ForgetSecret(ctx context.Context, name string) error {
 // SecretAdvice returns what to do about a site that lacks its secret, without a last period.
 func (s *Site) SecretAdvice() string {
 	if s.Name == OldStore {
-		return "this store was restored without the secret key of its import's old store: repeat 'cairn import start'"
+		return "this store was restored without the secret key of its import's old store: " +
+			"start the import again, as in 'cairn import start --help'"
 	}
 	return fmt.Sprintf("this store was restored without the secret key of site %s: "+
-		"register it again with 'cairn site add %[1]s --replace'", s.Name)
+		"add it again with --replace, as in 'cairn site add --help'", s.Name)
 }
 
 // gate is the state of a result of Gated.

@@ -38,6 +38,22 @@ func readOrigins(t *rows.Tx, s *Site) (*originsRow, error) {
 	return &originsRow{Added: s.Added, By: []iam.Lineage{{Origin: iam.UnknownOrigin(root)}}}, nil
 }
 
+// putOrigins stores the origins of a site that is being added: those of the site former, or its own if there is none.
+func putOrigins(t *rows.Tx, s *Site, former string) error {
+	before, err := rows.Get[row](t, prefix+former)
+	if err != nil {
+		return err
+	}
+	if before == nil {
+		return addOrigin(t, s.Name, &originsRow{Added: s.Added}, s.Origin)
+	}
+	origins, err := readOrigins(t, &before.Site)
+	if err != nil {
+		return err
+	}
+	return t.Put(originsPrefix+s.Name, &originsRow{Added: s.Added, By: origins.By})
+}
+
 // addOrigin stores origins with one more.
 func addOrigin(t *rows.Tx, name string, origins *originsRow, origin string) error {
 	if slices.ContainsFunc(origins.By, func(l iam.Lineage) bool { return l.Origin == origin }) {
@@ -110,10 +126,10 @@ func (r *Registry) Stopped(ctx context.Context) (names []string, err error) {
 func WhyStopped(name string) string {
 	if name == OldStore {
 		return "the old store receives nothing, because a revoked key may have started the import: " +
-			"if you trust its endpoint, register it again with 'cairn import start'"
+			"if you trust its endpoint, start the import again as in 'cairn import start --help'"
 	}
 	return fmt.Sprintf("site %s receives nothing, because a revoked key may have set it up: "+
-		"if you trust its endpoint and the buckets there, add it again with 'cairn site add %[1]s --replace'", name)
+		"if you trust its endpoint and the buckets there, add it again with --replace, as in 'cairn site add --help'", name)
 }
 
 // receiving returns a site without its secrets, unless it is stopped.

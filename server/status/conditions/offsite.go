@@ -12,7 +12,7 @@ import (
 const readFailureLasts = time.Hour
 
 const unintendedChange = "If nobody has intended that, a key has leaked: see docs/failures/leaked-key.md. " +
-	"Earlier rounds keep their retention. This ends seven days after the change, or when it is undone"
+	"Earlier rounds keep their retention. This ends seven days after the change, or when the former schedule is back"
 
 // offsiteConditions returns the conditions of the backup, and of other buckets elsewhere.
 func offsiteConditions() []Row {
@@ -55,7 +55,7 @@ func offsiteConditions() []Row {
 		When:  "files of a round that has not expired are missing or damaged at the provider",
 		Title: "Rounds of the backup are missing in %s",
 		Do: "Check that no rule or program deletes objects there. 'cairn backup list' shows the rounds that are left. " +
-			"This ends when you put the files back, or when the rounds would have expired",
+			"This ends with the first round after you have put the files back, or when the rounds would have expired",
 		find: ofOffsite(func(_ *View, b *status.OffsiteBucket) *found {
 			if b.LostRound == nil {
 				return nil
@@ -64,8 +64,8 @@ func offsiteConditions() []Row {
 		}),
 	}, {
 		Name: "backup-changed", Severity: status.Warning,
-		When: "in the last seven days, the backup was stopped, or has got another bucket, a shorter retention, " +
-			"an interval of over a day, or a class to leave out",
+		When: "in the last seven days, the backup was stopped, or has got another bucket, endpoint or passphrase, " +
+			"a shorter retention, an interval of over a day, or a class to leave out",
 		Title: "The backup to %s protects less than before",
 		Do:    unintendedChange,
 		find:  backupChanged,
@@ -136,9 +136,9 @@ func backupShrunk(_ *View, b *status.OffsiteBucket) *found {
 		return nil
 	}
 	fuller := b.Backup.Fuller
-	return &found{subject: b.Location, text: fmt.Sprintf("The last round has %s, but round %s from %s has %s. If the store has lost data, "+
+	return &found{subject: b.Location, text: fmt.Sprintf("Round %s from %s has %s. If the store has lost data, "+
 		"restore that round before it expires, which also ends this warning",
-		status.Bytes(b.Backup.Bytes), fuller.Name, status.Moment(fuller.Began), status.Bytes(fuller.Bytes))}
+		fuller.Name, status.Moment(fuller.Began), status.Bytes(fuller.Bytes))}
 }
 
 func offsiteExpires(_ *View, b *status.OffsiteBucket) *found {

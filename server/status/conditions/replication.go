@@ -16,7 +16,7 @@ func replicationConditions() []Row {
 		When:  "a key that has added a site, or has pointed a backup or tier at it, was revoked",
 		Title: "Site %s is stopped",
 		Do: "Its backup, tiers and replication send nothing. If you trust its endpoint and the buckets there, " +
-			"add it again with 'cairn site add %s --replace'. Otherwise, end its uses, and remove it",
+			"add it again with --replace: see 'cairn site add --help'. Otherwise, end its uses, and remove it",
 		find: func(v *View) (all []found) {
 			for _, s := range v.Status.StoppedSites {
 				all = append(all, found{subject: s.Name, text: sentence(s.Why)})

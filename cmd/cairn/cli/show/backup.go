@@ -53,7 +53,7 @@ func tiersOfBackup(w io.Writer, schedule *status.BackupSchedule, plan *status.Ba
 	if plan.Retrievals > 0 {
 		retrievals = fmt.Sprintf(", and about %s if the provider has archived it", status.Plural(int(plan.Retrievals), "retrieval"))
 	}
-	terminal.Fprintf(w, "To copy %s, the next round downloads up to %s from tiers, with up to about %s%s. --without leaves a class out.\n",
+	terminal.Fprintf(w, "To copy %s, the next round downloads about %s from tiers, with up to %s%s. --without leaves a class out.\n",
 		strings.Join(plan.Classes, " and "), status.Bytes(plan.DownloadBytes), status.Plural(int(plan.Reads), "GET request"), retrievals)
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// cachedExtentBytes is the size from which an extent is worth a request of its own.
-	cachedExtentBytes = 1 << 20
+	// cachedExtentBytes is the size from which an extent is worth a request of its own. The reads before a fetch are paid twice.
+	cachedExtentBytes = 128 << 10
 	// A pack is fetched when this many of the last recentExtents reads were in it. The objects of a pack may be
 	// scattered among others, and fetching it for each one would multiply the bill.
 	readsBeforeFetch = 8
@@ -22,6 +22,7 @@ const (
 // It is safe for concurrent use.
 type Cache struct {
 	packsMax int
+	filling  chan struct{} // has a value while a Packer reads through the cache
 
 	mu     sync.Mutex
 	packs  []*cachedPack // the last used one at the end
@@ -38,10 +39,7 @@ type cacheKey struct{}
 
 // WithCache returns a context whose reads share up to packs*PackBytes of memory.
 func WithCache(ctx context.Context, packs int) context.Context {
-	if packs == 0 {
-		return ctx
-	}
-	return context.WithValue(ctx, cacheKey{}, &Cache{packsMax: packs})
+	return context.WithValue(ctx, cacheKey{}, &Cache{packsMax: max(1, packs), filling: make(chan struct{}, 1)})
 }
 
 // get returns the contents of the pack of an extent, or fewer bytes if the caller must read it itself. c may be nil.

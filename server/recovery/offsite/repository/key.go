@@ -87,6 +87,9 @@ func (b *Bucket) Open(ctx context.Context, passphrase string) (r *Repository, ke
 	case files == 0:
 		return nil, nil, errs.New(errs.NotFound, "repository", b.Location.String(),
 			"there is no backup or tier of cairn, because the folder keys/ has no readable file: check the bucket and the prefix")
+	case !found && files == keyFilesMax:
+		return nil, nil, errs.Newf(errs.AccessDenied, "repository", b.Location.String(), "the passphrase opens none of the first %d files "+
+			"in the folder keys/, and cairn writes fewer: check the passphrase, and delete the files that someone else has added", files)
 	case !found:
 		return nil, nil, errs.New(errs.AccessDenied, "repository", b.Location.String(),
 			"the passphrase is wrong: use the one that cairn showed when it began to use this bucket")
@@ -107,6 +110,20 @@ func (b *Bucket) KeepKeyFile(ctx context.Context, file []byte) error {
 		return err
 	}
 	return b.put(ctx, keysFolder+rand.Text()+".json", file, nil)
+}
+
+// CheckRoomForKeyFile returns InvalidState if another key file could keep Open from trying an earlier one.
+func (b *Bucket) CheckRoomForKeyFile(ctx context.Context) error {
+	const passphrasesMax = keyFilesMax / 4 // damaged files stay beside their replacements
+	_, files, err := b.eachKeyFile(ctx, func([]byte) bool { return false })
+	if files >= passphrasesMax {
+		return errs.Newf(errs.InvalidState, "repository", b.Location.String(),
+			"the bucket has %d passphrases, and takes no more: use one of them, or choose an empty prefix", files)
+	}
+	if IsFileFault(err) {
+		return nil
+	}
+	return err
 }
 
 // IsUsed reports whether a store has written more than a key there.

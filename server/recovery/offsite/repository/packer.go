@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -193,6 +194,11 @@ func (p *Packer) upload(ctx context.Context, pack *plannedPack) error {
 
 // fill reads the contents of a pack into its file, and reports whether any original was readable.
 func (p *Packer) fill(ctx context.Context, pack *plannedPack, file []byte) bool {
+	isCached := func(r plannedRange) bool { return r.ref.IsOffsite() && r.n < cachedExtentBytes }
+	if cache, ok := ctx.Value(cacheKey{}).(*Cache); ok && slices.ContainsFunc(pack.ranges, isCached) {
+		cache.filling <- struct{}{} // otherwise, the packs would evict each other's sources, which are then downloaded again
+		defer func() { <-cache.filling }()
+	}
 	var next atomic.Int64
 	var useful atomic.Bool
 	var readers sync.WaitGroup

@@ -117,6 +117,16 @@ func (r *Repository) CheckPresent(ctx context.Context, refs []*metapb.ChunkRef) 
 	return checkPresent(refs)
 }
 
+// CheckReadable is CheckPresent, and also fails for a pack that is archived.
+func (r *Repository) CheckReadable(ctx context.Context, refs []*metapb.ChunkRef) error {
+	for _, pack := range PacksOf(refs) {
+		if _, err := r.probe(ctx, packName(pack)); err != nil {
+			return err
+		}
+	}
+	return checkPresent(refs)
+}
+
 func checkPresent(refs []*metapb.ChunkRef) error {
 	for _, ref := range refs {
 		if len(ref.Extents) == 0 {

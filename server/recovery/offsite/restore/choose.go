@@ -57,7 +57,7 @@ func (r *Round) checkNotEmptied(all repository.Rounds) error {
 	}
 	return errs.Newf(errs.InvalidArgument, operation, "", "round %s has only %s, but round %s from %s has %s, "+
 		"so the store may have been emptied by a mistake or an attack: choose one with --round",
-		r.Name.Label(), status.Bytes(r.Totals.Bytes), fuller.Name.Label(), status.Moment(fuller.Began), status.Bytes(fuller.Bytes))
+		r.Name.Label(), status.Bytes(r.Totals.HeldBytes()), fuller.Name.Label(), status.Moment(fuller.Began), status.Bytes(fuller.Bytes))
 }
 
 // checkIsSuccessor compares the round with the last ones of other writers. It uses the clocks of the stores, because in a copy of the

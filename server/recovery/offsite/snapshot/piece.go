@@ -283,6 +283,7 @@ func (b *pieceBuilder) countNamed(next *row) {
 		totals.Uncopied++
 	case slices.Contains(b.attempt.run.LeftOut, repository.ID(data.Repository())):
 		totals.LeftOut++
+		totals.LeftOutBytes += int64(sizesOf(data).object)
 	}
 }
 
