@@ -103,8 +103,8 @@ func TestArchivedKeyFileOrManifestIsNoMissingBackup(t *testing.T) {
 
 		f.archive(cloud, "keys/", provider.Glacier)
 		f.round()
-		if keys := f.provider.names("keys/"); len(keys) != 3 {
-			f.t.Errorf("the key files are %q, want a readable one besides the two in the archive", keys)
+		if keys := f.provider.names("keys/"); len(keys) != 4 {
+			f.t.Errorf("the key files are %q, want two readable ones besides the two in the archive", keys)
 		}
 	})
 }

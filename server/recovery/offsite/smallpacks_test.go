@@ -7,6 +7,7 @@ import (
 
 	"cairn/server/recovery/offsite/repository"
 	"cairn/test/testkit/harness"
+	testtier "cairn/test/testkit/tier"
 )
 
 func (f *fixture) packsOf(name repository.RoundName) int {
@@ -29,6 +30,23 @@ func TestSmallPacksAreMerged(t *testing.T) {
 		}
 		if f.wantContents(f.state().Backup.Name, f.want); uploaded > 3*40*5000 {
 			f.t.Errorf("the rounds have uploaded %d bytes", uploaded)
+		}
+	})
+}
+
+func TestYearOfDailyRoundsLeavesAtMostTwiceThePacksThatTheBytesNeed(t *testing.T) {
+	testtier.Release(t)
+	const days, objectsADay, objectBytes = 365, 10, 400 << 10
+	withBackup(t, func(f *fixture) {
+		for i := range days * objectsADay {
+			f.put(fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, i))), objectBytes)
+			if clear(f.want); (i+1)%objectsADay == 0 {
+				f.roundAfter(day)
+			}
+		}
+		need, packs := days*objectsADay*objectBytes/repository.PackBytes+1, len(f.provider.names("data/"))
+		if t.Logf("the bytes need %d packs, and the bucket has %d", need, packs); packs > 2*need {
+			t.Error("want at most twice as many")
 		}
 	})
 }
