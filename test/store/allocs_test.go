@@ -84,19 +84,19 @@ func (c *plainClient) do(head, body []byte, answer int) {
 	}
 }
 
-// cost is what some calls have allocated.
-type cost struct {
+// allocated is what some calls have allocated.
+type allocated struct {
 	allocs []uint64 // of each call, in ascending order
 	bytes  float64  // on average
 }
 
 // median leaves out the store's timers, which fire more often for each call on a slow machine.
-func (c cost) median() uint64 { return c.allocs[len(c.allocs)/2] }
+func (c allocated) median() uint64 { return c.allocs[len(c.allocs)/2] }
 
 // fewest is for long requests. On a busy machine, most of them meet a timer, or hedge a late drive.
-func (c cost) fewest() uint64 { return c.allocs[0] }
+func (c allocated) fewest() uint64 { return c.allocs[0] }
 
-func measure(rounds int, call func()) (c cost) {
+func measure(rounds int, call func()) (c allocated) {
 	for range 3 { // what is created only once
 		call()
 	}
@@ -145,7 +145,7 @@ func TestAllocations(t *testing.T) {
 			t.Errorf("%s: want at most %d", what, limit)
 		}
 	}
-	putAndGet := func(size, rounds int) (put, get cost) {
+	putAndGet := func(size, rounds int) (put, get allocated) {
 		body, putHead, getHead := []byte(strings.Repeat("x", size)), cl.request("PUT", size), cl.request("GET", 0)
 		put = measure(rounds, func() { cl.do(putHead, body, 0) })
 		get = measure(rounds, func() { cl.do(getHead, nil, size) })
