@@ -24,7 +24,7 @@ type backupStartCmd struct {
 	Keep       string     `name:"keep" placeholder:"DAYS" help:"How long a round stays after the next one. At first, it is 30 days."`
 	Limit      string     `name:"bandwidth" placeholder:"RATE" help:"The most that the store sends to the site, such as 10MB/s. 0: no limit."`
 	Passphrase string     `name:"passphrase" placeholder:"@FILE|-|env:VAR" help:"Where to read a passphrase. By default, cairn generates one."`
-	Without    string     `name:"without" placeholder:"CLASSES" help:"Do not copy these classes from their tiers, such as DEEP_ARCHIVE, or none."`
+	Without    string     `name:"without" placeholder:"CLASSES" help:"Classes not to copy from their tiers, such as GLACIER, or none."`
 	Plan       bool       `name:"plan" help:"Only show the settings, and what the next round would download from tiers."`
 	Wait       bool       `name:"wait" help:"Wait until the round is finished, and show its progress."`
 

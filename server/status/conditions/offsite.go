@@ -85,7 +85,7 @@ func offsiteConditions() []Row {
 		Name: "offsite-hoards", Severity: status.Notice,
 		When:  "the bucket of a backup or tier keeps deleted files as old versions, and has no rule that frees them",
 		Title: "Deleted files in %s are never freed",
-		Do:    "The provider keeps and bills them as old versions. Give the bucket a lifecycle rule that expires noncurrent versions after 30 days",
+		Do:    "The provider bills them as old versions. Give the bucket a lifecycle rule that expires noncurrent versions after 30 days",
 		find: ofOffsite(func(_ *View, b *status.OffsiteBucket) *found {
 			if !b.Policy.Hoards {
 				return nil

@@ -14,6 +14,7 @@ func TestOffsiteFaultGivesOneWarning(t *testing.T) {
 	ago := func(hours int) time.Time { return now.Add(-time.Duration(hours) * time.Hour) }
 	type bucket = status.OffsiteBucket
 	failure := &status.OffsiteFailure{Since: ago(3), At: now, Why: "the site is full"}
+	running := &status.RoundProgress{Began: ago(99)}
 	for name, c := range map[string]struct {
 		age        int // of the backup, in hours
 		change     func(*bucket)
@@ -27,7 +28,7 @@ func TestOffsiteFaultGivesOneWarning(t *testing.T) {
 		"late and failing":  {31, func(b *bucket) { b.RoundFailure = failure }, "offsite-failing backup-late", "the site is full"},
 		"stopped":           {99, func(b *bucket) { b.Schedule, b.InUse, b.RoundFailure = nil, false, failure }, "", ""},
 		"started again":     {99, func(b *bucket) { b.Schedule.Since = ago(1) }, "", ""},
-		"long first round":  {0, func(b *bucket) { b.Backup, b.Running = nil, &status.RoundProgress{Began: ago(99)} }, "backup-late", "running for"},
+		"long first round":  {0, func(b *bucket) { b.Backup, b.Running = nil, running }, "backup-late", "running for"},
 		"rule and no moves": {1, func(b *bucket) { b.Policy.Expiry, b.MoveFailure = "rule-id=x", failure }, "offsite-expires", "rule-id=x"},
 		"tier is down":      {1, func(b *bucket) { b.Backup.Absent, b.Backup.Uncopied = 1, 1 }, "backup-incomplete", "bucket of a tier"},
 		"never began":       {0, func(b *bucket) { b.Backup = nil }, "backup-late", "No round is running"},

@@ -249,7 +249,8 @@ func (p *Packer) checkOnlyCopy(ctx context.Context, name string, want []byte, ex
 
 // ErrExpires returns the error for data that stays on the drives because of the provider's announcement.
 func (b *Bucket) ErrExpires(announcement string) error {
-	why := fmt.Sprintf("a lifecycle rule of the provider would delete the only copy of the data (%s): remove that rule", errs.Clip(announcement))
+	why := fmt.Sprintf("a lifecycle rule of the provider would delete the only copy of the data (%s): remove that rule",
+		errs.Clip(announcement))
 	return errs.Wrap(errs.Unavailable, "repository", b.Location.String(), providerError{why: why})
 }
 
