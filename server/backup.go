@@ -125,7 +125,7 @@ func backupSettings(in *admin.BackupSpec, all []*offsite.Attachment) (at reposit
 		err = errs.New(errs.InvalidArgument, "", "", "the store has no backup yet: specify SITE/BUCKET, with a name from 'cairn site list'")
 	}
 	for _, a := range all {
-		if a.Location == at && a.Stopped != nil {
+		if before == nil && a.Location == at && a.Stopped != nil {
 			plan = *a.Stopped
 		}
 	}

@@ -93,6 +93,10 @@ func (c *Core) planPlaces(
 	for _, class := range slices.Sorted(maps.Keys(changes)) {
 		plan.Moves = append(plan.Moves, planMove(class, changes[class], a, progress.Classes[class], usage))
 	}
+	if backup := offsite.BackupOf(all); backup != nil && backup.Location != a.To && len(changes) > 0 {
+		isCopied := func(class storage.StorageClass) bool { return !slices.Contains(backup.Backup.Without, class) }
+		plan.BackupReads = slices.ContainsFunc(a.Out, isCopied)
+	}
 	if len(changes) == 0 || len(a.Out) > 0 {
 		return nil, nil
 	}

@@ -62,6 +62,7 @@ type MediaPlan struct {
 	MoveProblem    string         `json:"move_problem,omitempty"`    // why moves to or from a bucket wait
 
 	Moves       []ClassMove `json:"moves,omitempty"`
+	BackupReads bool        `json:"backup_reads,omitempty"` // the backup downloads the moved data that it does not have yet
 	FillPercent int         `json:"fill_percent,omitempty"` // of the usable space, when the moves have brought all data home
 	Passphrase  string      `json:"passphrase,omitempty"`   // of a new bucket, if it was generated
 }

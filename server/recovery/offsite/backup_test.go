@@ -159,6 +159,24 @@ func TestRoundWithLessThanHalfTheDataIsReportedWhileAFullerOneIsKept(t *testing.
 	}
 }
 
+func TestFailedCheckOfTheKeyHidesNoExpiry(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.provider.with(func() {
+			f.provider.serves = func(w http.ResponseWriter, r *http.Request) bool {
+				w.Header().Set("X-Amz-Expiration", `expiry-date="Fri, 21 Dec 2040 00:00:00 GMT", rule-id="clean-up"`)
+				w.Header().Set("X-Amz-Version-Id", "1")
+				fails := r.URL.Query().Has("versionId")
+				if fails {
+					w.WriteHeader(http.StatusInternalServerError)
+				}
+				return fails
+			}
+		})
+		f.round()
+		f.wantCondition("offsite-expires", true, "with the rule")
+	})
+}
+
 func TestExpiryRuleIsReportedForFilesThatExistAlready(t *testing.T) {
 	for _, folder := range []string{"/backup/data/", "/backup/keys/", "/cold/data/", "/cold/rows/"} {
 		t.Run(folder, func(t *testing.T) {

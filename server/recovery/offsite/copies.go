@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"sync"
 	"time"
 
 	"cairn/cluster/meta/rangestate"
@@ -15,20 +14,20 @@ import (
 
 // The data of a tier is also in the backup. So a row can change from one copy to the other without a transfer, like in a relink.
 
-// linkLastRound gives rows the chunks that they have in the last round of a repository, as far as r.wants them.
-func (r *relink) linkLastRound(ctx context.Context, id repository.ID) (err error) {
+// open prepares the search of a repository, and returns its kept rounds, the newest first.
+func (r *relink) open(ctx context.Context, id repository.ID) (kept repository.Rounds, err error) {
 	if r.repo, err = r.Open(ctx, id); err != nil {
-		return err
+		return nil, err
 	}
 	listed, err := r.repo.Rounds(ctx)
-	rounds := listed.Restorable()
-	if err != nil || len(rounds) == 0 {
-		return err
+	expired := listed.Expired()
+	kept = slices.DeleteFunc(listed.Restorable(), func(round repository.Round) bool { return expired[round.RoundName] })
+	if err != nil || len(kept) == 0 {
+		return nil, err
 	}
-	if r.files, err = r.intactFiles(ctx, id); err != nil {
-		return err
-	}
-	return r.linkRound(ctx, rounds[len(rounds)-1].RoundName)
+	slices.Reverse(kept)
+	r.files, err = r.intactFiles(ctx, id)
+	return kept, err
 }
 
 // rejoinTier precedes the first round of a restored store in a tier, and so the moves there. The rows name the backup's copies, which
@@ -46,98 +45,109 @@ func (r *round) rejoinTier(ctx context.Context) error {
 	link.wants = func(_ context.Context, _ *rangestate.DataRow, data *metapb.Data, isInTier bool) bool {
 		return isInTier && repository.ID(data.Repository()) == backup.ID
 	}
-	err := link.linkLastRound(ctx, r.of.ID)
+	rounds, err := link.open(ctx, r.of.ID)
+	if err != nil || len(rounds) == 0 {
+		return err
+	}
+	err = link.linkRound(ctx, rounds[0].RoundName)
 	if link.linkedBytes.Load() > 0 {
 		_, _ = r.RequestRound(ctx, backup.ID) // which counts what is only there; otherwise, the daily one does
 	}
 	return err
 }
 
-// requestHealing has the backup searched for data that this round's repository cannot supply.
-func (r *round) requestHealing(ctx context.Context) {
-	if backup := BackupOf(r.all); backup != nil && backup.ID != r.of.ID {
-		_ = r.update(ctx, backup.ID, func(st *State) { st.Heals = true }) // otherwise, the status goes on reporting the loss
-		r.Wake()
-	}
+// healing links the rows whose data a repository cannot supply to their copies in backups. The mover then takes that data to the
+// place of its class. It keeps no state, and follows each round or survey for as long as data is lost.
+type healing struct {
+	*round
+	damaged   []repository.FileID
+	files     repository.Files // of the ailing repository, with the damaged ones; no Packs: it cannot be listed
+	isGivenUp bool             // it has failed for so long that retrievals from a backup are worth their price
 }
 
-// runHealing links the rows whose data a tier cannot supply to the backup. The mover then takes it to the place of its class.
-func (s *Service) runHealing(ctx context.Context, all []*Attachment, backup *Attachment) error {
-	h := &healing{relink: s.newRelink(), tiers: map[repository.ID]*ailingTier{}}
-	h.wants = h.isBetter
-	for _, a := range all {
-		st, err := s.State(ctx, a.ID)
-		if err != nil {
-			return err
-		}
-		if a.ID != backup.ID && st.OnlyBytes > 0 {
-			list := sync.OnceValues(func() (repository.Files, error) { return s.intactFiles(ctx, a.ID) })
-			h.tiers[a.ID] = &ailingTier{list: list, isFormer: len(a.Classes) == 0, isGivenUp: isGivenUp(st, s.cfg.Now())}
-		}
-	}
-	if err := s.update(ctx, backup.ID, func(st *State) { st.Heals = false }); err != nil { // a later request needs another search
+// heal searches all kept rounds of all present and former backups.
+func (r *round) heal(ctx context.Context) error {
+	st, err := r.State(ctx, r.of.ID)
+	isFormer := len(r.of.Classes) == 0
+	isAiling := st != nil && (st.LostPacks > 0 || (isFormer && r.isUnlisted))
+	if err != nil || !isAiling {
 		return err
 	}
-	err := h.linkLastRound(ctx, backup.ID)
-	bytes := h.linkedBytes.Load()
-	for id := range h.tiers {
-		if bytes > 0 {
-			_, _ = s.RequestRound(ctx, id) // which counts its losses again; otherwise, the daily one does
+	h := &healing{round: r, damaged: st.Damaged, isGivenUp: isGivenUp(st, r.cfg.Now())}
+	if h.files, err = r.listedFiles(ctx, r.of.ID); err != nil && !isFormer { // an outage is no reason to leave a tier
+		return err
+	}
+	var failures []error
+	for _, a := range r.all {
+		if other, err := r.State(ctx, a.ID); err == nil && a.ID != r.of.ID && other.Backup != nil {
+			failures = append(failures, h.search(ctx, a.ID))
 		}
 	}
-	return errors.Join(err, s.update(ctx, backup.ID, func(st *State) {
-		if err != nil {
-			st.Heals, st.RoundFailure = true, st.RoundFailure.after(err, s.cfg.Now().UTC())
-		}
-		if bytes > 0 {
-			st.OnlyBytes += bytes
-			st.Requested++
-		}
-	}))
+	return errors.Join(failures...)
 }
 
-// isGivenUp reports whether a repository has failed for so long that retrievals from the backup are worth their price.
 func isGivenUp(st *State, now time.Time) bool {
 	return st.MoveFailure != nil && now.Sub(st.MoveFailure.Since) >= day
 }
 
-// healing is the state of runHealing.
-type healing struct {
-	*relink
-	tiers map[repository.ID]*ailingTier
+func (h *healing) search(ctx context.Context, backup repository.ID) error {
+	link := h.newRelink()
+	link.wants = func(ctx context.Context, saved *rangestate.DataRow, data *metapb.Data, _ bool) bool {
+		return repository.ID(data.Repository()) == h.of.ID && h.isBetter(ctx, link.repo, saved.Data.Offsite, data)
+	}
+	rounds, err := link.open(ctx, backup)
+	checked := int64(-1) // the linked bytes at the last look at the rows
+	for i := 0; i < len(rounds) && err == nil; i++ {
+		if linked := link.linkedBytes.Load(); linked != checked && h.isHealed(ctx) {
+			break
+		}
+		checked = link.linkedBytes.Load()
+		err = link.linkRound(ctx, rounds[i].RoundName)
+	}
+	bytes := link.linkedBytes.Load()
+	if bytes == 0 {
+		return err
+	}
+	_, requestErr := h.RequestRound(ctx, h.of.ID) // which counts the losses again
+	return errors.Join(err, requestErr, h.update(ctx, backup, func(st *State) {
+		st.OnlyBytes += bytes
+		st.Requested++
+	}))
 }
 
-type ailingTier struct {
-	list                func() (repository.Files, error)
-	isFormer, isGivenUp bool
+// isHealed reports whether no row names a pack that the repository cannot supply.
+func (h *healing) isHealed(ctx context.Context) bool {
+	result, err := h.dryRun(ctx, h.of.ID)
+	for use := range result.Manifest.Packs()[h.of.ID].All() {
+		if !h.files.HasPack(use) || slices.Contains(h.damaged, use.Pack) {
+			return false
+		}
+	}
+	return err == nil
 }
 
-// isBetter is relink.wants. A tier that is only unreachable may return, so its data is given up only for a copy that has been read.
-func (h *healing) isBetter(ctx context.Context, saved *rangestate.DataRow, data *metapb.Data, _ bool) bool {
-	tier := h.tiers[repository.ID(data.Repository())]
-	if tier == nil {
+// isBetter reports whether data should give way to its copy. Unless a pack is gone, the data may be intact or return, so the copy
+// must have been read.
+func (h *healing) isBetter(ctx context.Context, backup *repository.Repository, copies []*metapb.ChunkRef, data *metapb.Data) bool {
+	packs, isListed := repository.PacksOf(data.Offsite), h.files.Packs != nil
+	isGone := func(pack repository.FileID) bool { return h.files.Packs.Of(pack).Bytes == 0 }
+	isDamaged := func(pack repository.FileID) bool { return slices.Contains(h.damaged, pack) }
+	switch {
+	case isListed && slices.ContainsFunc(packs, isGone):
+		return true
+	case isListed && !slices.ContainsFunc(packs, isDamaged):
 		return false
-	}
-	files, err := tier.list()
-	if err == nil {
-		isMissing := func(pack repository.FileID) bool { return files.Packs.Of(pack).Bytes == 0 }
-		return slices.ContainsFunc(repository.PacksOf(data.Offsite), isMissing)
-	}
-	if !tier.isFormer {
-		return false
-	}
-	copies := saved.Data.Offsite
-	if !tier.isGivenUp && h.repo.CheckReadable(ctx, copies) != nil {
+	case !isListed && !h.isGivenUp && backup.CheckReadable(ctx, copies) != nil:
 		return false
 	}
 	var length int64
 	for _, ref := range copies {
 		length += int64(ref.Length)
 	}
-	err = h.Reader.Read(ctx, h.repo, io.Discard, copies, 0, length)
-	if errors.Is(err, repository.ErrArchived) { // the read has requested only one pack. The next daily survey tries again
+	err := h.Reader.Read(ctx, backup, io.Discard, copies, 0, length)
+	if errors.Is(err, repository.ErrArchived) { // the read has requested only one pack. The next healing tries again
 		const retrievalDays = 7
-		_, _ = h.repo.Retrieve(ctx, copies, retrievalDays, "Standard")
+		_, _ = backup.Retrieve(ctx, copies, retrievalDays, "Standard")
 	}
 	return err == nil
 }

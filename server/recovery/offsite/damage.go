@@ -41,18 +41,20 @@ func (r *round) findDamage(ctx context.Context, job *snapshot.Job, base *reposit
 			return err
 		}
 	}
-	if r.foundDamage = len(found) > 0; !r.foundDamage {
+	if len(found) == 0 {
 		return nil
 	}
+	r.damageHasChanged = true
 	return r.ReportDamaged(ctx, r.of.ID, found)
 }
 
-// recheckDamage reads some of the damaged packs again, while the store has lost data. An operator may have put them back.
+// recheckDamage reads some of the damaged packs again, while the store or a round has lost data. An operator may have put them back.
 func (r *round) recheckDamage(ctx context.Context) error {
 	const rechecksMax = 32
 	var intact []repository.FileID
+	mayBeBack := r.was.LostPacks > 0 || (r.was.LostRound != nil && (r.isRequested() || r.prunes()))
 	for n, i := range rand.Perm(len(r.was.Damaged)) {
-		if r.was.LostPacks == 0 || n == rechecksMax {
+		if !mayBeBack || n == rechecksMax {
 			break
 		}
 		if pack := r.was.Damaged[i]; r.Reader.Verify(ctx, r.repo, pack) == nil {
@@ -63,16 +65,13 @@ func (r *round) recheckDamage(ctx context.Context) error {
 	if len(intact) == 0 {
 		return nil
 	}
+	r.damageHasChanged = true
 	return r.forgetDamaged(ctx, r.of.ID, intact)
 }
 
-// intactFiles lists a repository, without the packs that are known to be damaged. A deleted bucket is empty.
-func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository.Files, error) {
+// listedFiles lists a repository. A deleted bucket is empty.
+func (s *Service) listedFiles(ctx context.Context, id repository.ID) (repository.Files, error) {
 	repo, err := s.Open(ctx, id)
-	if err != nil {
-		return repository.Files{}, err
-	}
-	st, err := s.State(ctx, id)
 	if err != nil {
 		return repository.Files{}, err
 	}
@@ -80,6 +79,19 @@ func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository
 	if errors.Is(err, repository.ErrNoBucket) {
 		return repository.Files{Packs: repository.FileTable{}, Pieces: repository.FileTable{}}, nil
 	}
+	if err != nil {
+		return repository.Files{}, err
+	}
+	return files, nil
+}
+
+// intactFiles is listedFiles without the packs that are known to be damaged.
+func (s *Service) intactFiles(ctx context.Context, id repository.ID) (repository.Files, error) {
+	st, err := s.State(ctx, id)
+	if err != nil {
+		return repository.Files{}, err
+	}
+	files, err := s.listedFiles(ctx, id)
 	for _, pack := range st.Damaged {
 		files.Packs.Delete(pack)
 	}

@@ -80,7 +80,7 @@ func (r *round) mayHaveLostFiles(listed repository.Rounds, files repository.File
 	hasShrunk := bytes < r.was.StoredBytes || len(listed) < r.was.Manifests
 	hasChanged := bytes != r.was.StoredBytes || len(listed) != r.was.Manifests
 	mayBeBack := r.was.LostRound != nil && hasChanged
-	return r.prunes() || hasShrunk || mayBeBack || r.foundDamage
+	return r.prunes() || hasShrunk || mayBeBack || r.damageHasChanged
 }
 
 // findLostRound returns the latest backup round that lacks a file within its retention, or nil.

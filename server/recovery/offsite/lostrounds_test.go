@@ -84,6 +84,20 @@ func TestPrunedRoundsAreNotReportedAsLost(t *testing.T) {
 	})
 }
 
+func TestDamagedFileOfARoundIsReportedUntilItIsPutBack(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.put("key", 5000)
+		f.round()
+		pack := f.provider.names("data/")[0]
+		f.flip(pack, 100)
+		f.skip(day)
+		f.wantLostRounds(true)
+		f.flip(pack, 100)
+		f.round()
+		f.wantLostRounds(false)
+	})
+}
+
 func TestStopAndStartHideNoLostRounds(t *testing.T) {
 	withBackup(t, func(f *fixture) {
 		f.must(f.Offsite.StopBackup(f.t.Context()))

@@ -60,6 +60,21 @@ func (s *sparingSource) Read(ctx context.Context, dst io.Writer, owner storage.O
 	return err
 }
 
+// listAilingOthers returns snapshot.Job.Ailing.
+func (r *round) listAilingOthers(ctx context.Context) map[repository.ID]repository.Files {
+	ailing := map[repository.ID]repository.Files{}
+	for _, a := range r.all {
+		st, err := r.State(ctx, a.ID)
+		if err != nil || st.LostPacks == 0 || a.ID == r.of.ID || r.kind != repository.Backup {
+			continue
+		}
+		if files, err := r.intactFiles(ctx, a.ID); err == nil {
+			ailing[a.ID] = files
+		}
+	}
+	return ailing
+}
+
 // checkOthers sets Manifest.Others, and counts the packs that those repositories have lost. One may have been attached or moved
 // since the round began.
 func (r *round) checkOthers(ctx context.Context, m *repository.Manifest, packs packUses) error {
@@ -80,7 +95,8 @@ func (r *round) checkOthers(ctx context.Context, m *repository.Manifest, packs p
 	return r.update(ctx, r.of.ID, func(st *State) { st.addNeeds(m.Others) })
 }
 
-// countLostIn returns how many of these packs another repository has lost. If that is news, its own round follows.
+// countLostIn returns how many of these packs another repository has lost. If that is news, or an operator
+// may have put files back, its own round follows, and then a healing.
 func (r *round) countLostIn(ctx context.Context, id repository.ID, packs repository.UseTable) int64 {
 	st, err := r.State(ctx, id)
 	if err != nil {
@@ -91,7 +107,7 @@ func (r *round) countLostIn(ctx context.Context, id repository.ID, packs reposit
 		return st.LostPacks // a provider that is down must not prevent the backup
 	}
 	lost := files.CountMissing(packs)
-	if lost > st.LostPacks {
+	if lost > st.LostPacks || (lost > 0 && r.isRequested()) {
 		_, _ = r.RequestRound(ctx, id) // otherwise, the daily round follows
 	}
 	return lost

@@ -34,10 +34,11 @@ type round struct {
 	repo *repository.Repository
 	was  *State // at its beginning
 
-	damaged     map[repository.FileID]bool
-	foundDamage bool                     // that State.Damaged lacked
-	fullest     []repository.FullerRound // for State.Fullest
-	previous    *repository.RoundName    // for Manifest.Previous
+	damaged          map[repository.FileID]bool
+	damageHasChanged bool                     // in this round
+	isUnlisted       bool                     // a survey has found data here, but could not list the files
+	fullest          []repository.FullerRound // for State.Fullest
+	previous         *repository.RoundName    // for Manifest.Previous
 
 	progressMu sync.Mutex
 	progress   Progress
@@ -65,7 +66,6 @@ func (s *Service) runRound(ctx context.Context, all []*Attachment, a *Attachment
 	superseded := errors.Is(context.Cause(working), errSuperseded)
 	stop(nil)
 	watcher.Wait()
-	var hasNewLoss bool
 	recordErr := s.update(ctx, a.ID, func(st *State) {
 		if st.Running = nil; err == nil {
 			record(st)
@@ -73,13 +73,12 @@ func (s *Service) runRound(ctx context.Context, all []*Attachment, a *Attachment
 		if errors.Is(err, repository.ErrNoBucket) && st.OnlyBytes > 0 { // no round there can count the files
 			st.LostPacks = max(st.LostPacks, 1)
 		}
-		hasNewLoss = st.LostPacks > r.was.LostPacks
 		if err == nil || !superseded {
 			st.RoundFailure = st.RoundFailure.after(err, s.cfg.Now().UTC())
 		}
 	})
-	if hasNewLoss {
-		r.requestHealing(ctx)
+	if healErr := r.heal(ctx); healErr != nil && ctx.Err() == nil {
+		s.cfg.Logger.Warn("failed to take lost data from the backup, will retry", "bucket", a.Location.String(), "err", healErr)
 	}
 	if err != nil && !superseded && ctx.Err() == nil {
 		s.cfg.Logger.Warn("off-site round failed, will retry", "bucket", a.Location.String(), "err", err)
@@ -320,7 +319,7 @@ func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
 	if err := r.findDamage(ctx, job, base); err != nil {
 		return nil, err
 	}
-	job.Damaged = r.damaged
+	job.Damaged, job.Ailing = r.damaged, r.listAilingOthers(ctx)
 	return job, r.recordLostRound(ctx, listed, job.Files)
 }
 
@@ -335,6 +334,8 @@ func (r *round) readIfIntact(ctx context.Context, round *repository.Round) (*rep
 	}
 	return m, err
 }
+
+func (r *round) isRequested() bool { return r.was.Requested > r.was.Served }
 
 func (r *round) prunes() bool { return r.cfg.Now().Sub(r.was.Pruned).Abs() >= pruneEvery }
 

@@ -70,8 +70,6 @@ func (s *Service) workFor(ctx context.Context, a *Attachment, st *State) func(co
 		return nil
 	case st.Relinked != s.cfg.Meta.Era():
 		return s.runRelink
-	case st.Heals:
-		return s.runHealing
 	case !isDue(a, st, now), a.getsRounds() && s.cfg.Confirmed(ctx) != nil:
 		return nil
 	}

@@ -20,7 +20,7 @@ func (r *round) survey(ctx context.Context) (record func(*State), err error) {
 		if files, err := r.intactFiles(ctx, r.of.ID); err == nil {
 			lost = files.CountMissing(packs)
 		} else {
-			r.requestHealing(ctx)
+			r.isUnlisted = true
 		}
 	} else if backup := BackupOf(r.all); backup != nil && r.mayBeNamedByBackup() { // the next round has the data itself
 		if _, err := r.RequestRound(ctx, backup.ID); err != nil {

@@ -55,6 +55,7 @@ func tiersOfBackup(w io.Writer, schedule *status.BackupSchedule, plan *status.Ba
 	}
 	terminal.Fprintf(w, "To copy %s, the next round downloads about %s from tiers, with up to %s%s. --without leaves a class out.\n",
 		strings.Join(plan.Classes, " and "), status.Bytes(plan.DownloadBytes), status.Plural(int(plan.Reads), "GET request"), retrievals)
+	terminal.Fprintln(w, "That is less if data has moved there since the last round, and was in that round.")
 }
 
 // BackupRisks writes what the last round has found out about the backup, besides its content.

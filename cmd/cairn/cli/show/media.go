@@ -102,6 +102,9 @@ func moveLines(p *status.MediaPlan) (lines []string) {
 	if p.FillPercent > 0 {
 		lines = append(lines, fmt.Sprintf("The data then takes %d%% of the usable space.", p.FillPercent))
 	}
+	if p.BackupReads {
+		lines = append(lines, "The backup also downloads all data that moves before it has a copy. 'cairn backup start --wait' copies it now.")
+	}
 	if downloads {
 		lines = append(lines, "The provider may also bill the download, and the retrieval of data that it has archived.")
 	}

@@ -88,16 +88,16 @@ type Totals struct {
 	TierFootprint int64 `json:"tier_footprint,omitempty" since:"9"`
 	// LeftOut are the versions and parts whose data a backup only names, because of Manifest.Without.
 	LeftOut int64 `json:"left_out,omitempty" since:"9"`
-	// LeftOutBytes is their data, without compression.
-	LeftOutBytes int64 `json:"left_out_bytes,omitempty" since:"9"`
 	// Uncopied are those of Absent whose data it still names, in another repository that did not supply it.
 	Uncopied int64 `json:"uncopied,omitempty" since:"9"`
+	// LackingBytes is the part of Bytes that is absent, importing or left out.
+	LackingBytes int64 `json:"lacking_bytes,omitempty" since:"9"`
 	// LostPacks are missing or damaged at a provider, and the store has no other copy. Only a manifest counts them.
 	LostPacks int64 `json:"lost_packs,omitempty"`
 }
 
-// HeldBytes returns Bytes without the data that is left out.
-func (t *Totals) HeldBytes() int64 { return max(0, t.Bytes-t.LeftOutBytes) }
+// HeldBytes returns Bytes without the data that the round lacks.
+func (t *Totals) HeldBytes() int64 { return max(0, t.Bytes-t.LackingBytes) }
 
 // Add adds other counts.
 func (t *Totals) Add(o Totals) {
@@ -109,7 +109,7 @@ func (t *Totals) Add(o Totals) {
 	t.TierBytes += o.TierBytes
 	t.TierFootprint += o.TierFootprint
 	t.LeftOut += o.LeftOut
-	t.LeftOutBytes += o.LeftOutBytes
+	t.LackingBytes += o.LackingBytes
 	t.Uncopied += o.Uncopied
 	t.LostPacks += o.LostPacks
 }

@@ -48,8 +48,8 @@ func (r *Repository) Policy(ctx context.Context, round RoundName, files Files) (
 			return Policy{}, err
 		}
 	}
-	if p.Exposure, err = r.exposure(ctx, versioning, rules); err != nil {
-		return Policy{}, err
+	if p.Exposure, err = r.exposure(ctx, versioning, rules); err != nil { // which must not hide an expiry
+		p.Exposure = "cairn could not check its permissions"
 	}
 	return p, nil
 }

@@ -200,8 +200,18 @@ func (a *attempt) planRow(next *row) (err error) {
 	}
 	isSparse := slices.ContainsFunc(repository.PacksOf(next.earlier), func(p repository.FileID) bool { return r.sparse[p] })
 	repacks := isSparse && data.Repository() == 0 // free space is not worth a download
-	next.uploads = next.earlier == nil || repacks
+	next.uploads = (next.earlier == nil && !r.lacksAPack(data)) || repacks
 	return nil
+}
+
+// lacksAPack reports whether data is known to have lost one of several packs. Each round would transfer the others in vain.
+func (r *run) lacksAPack(data *metapb.Data) bool {
+	files, isAiling := r.Ailing[repository.ID(data.Repository())]
+	if !isAiling {
+		return false
+	}
+	packs := repository.PacksOf(data.Offsite)
+	return len(packs) > 1 && slices.ContainsFunc(packs, func(pack repository.FileID) bool { return files.Packs.Of(pack).Bytes == 0 })
 }
 
 // pieceBuilder encodes the rows of a piece after their uploads.
@@ -230,6 +240,7 @@ func (b *pieceBuilder) placeData(next *row) error {
 		b.piece.Totals.Bytes += int64(v.Size)
 		if rangestate.Remote(v) {
 			b.piece.Totals.Importing++
+			b.piece.Totals.LackingBytes += int64(v.Size)
 		}
 	}
 	data := next.data.Data
@@ -250,6 +261,7 @@ func (b *pieceBuilder) placeData(next *row) error {
 			data.Offsite = append(data.Offsite, repository.Absent(b.attempt.run.Repository.Key.ID, chunk))
 		}
 		b.piece.Totals.Absent++
+		b.piece.Totals.LackingBytes += int64(sizesOf(data).object)
 		if next.copy != nil {
 			if err := b.attempt.noteUnreadable(next); err != nil {
 				return err
@@ -274,17 +286,20 @@ func (b *pieceBuilder) placeData(next *row) error {
 // countNamed counts a row that keeps the off-site chunks that it has in the store. A provider that fails must not prevent the backup.
 func (b *pieceBuilder) countNamed(next *row) {
 	totals, data := &b.piece.Totals, next.data.Data
+	from := repository.ID(data.Repository())
 	switch {
 	case isUnfound(data):
 		totals.Absent++
 		totals.UnfoundBytes += int64(sizesOf(data).footprint)
-	case next.copy != nil:
+	case b.attempt.run.copiesFrom(from):
 		totals.Absent++
 		totals.Uncopied++
-	case slices.Contains(b.attempt.run.LeftOut, repository.ID(data.Repository())):
+	case slices.Contains(b.attempt.run.LeftOut, from):
 		totals.LeftOut++
-		totals.LeftOutBytes += int64(sizesOf(data).object)
+	default:
+		return
 	}
+	totals.LackingBytes += int64(sizesOf(data).object)
 }
 
 // eachUse calls fn for each extent of chunks.

@@ -39,7 +39,7 @@ type Rows interface {
 	BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error)
 }
 
-// Job is one round. All fields are required, except Tiers, LeftOut, Base, Draft and Damaged, and in a dry run Rereads and Checkpoint.
+// Job is one round. Tiers, LeftOut, Base, Draft, Damaged and Ailing are optional, and in a dry run Rereads and Checkpoint too.
 type Job struct {
 	Rows       Rows
 	Repository *repository.Repository
@@ -55,6 +55,8 @@ type Job struct {
 	Base, Draft *repository.Manifest       // the last round, and a checkpoint after it
 	Files       repository.Files           // only these are reused
 	Damaged     map[repository.FileID]bool // and not these
+	// Ailing has the intact files of other repositories that have lost some.
+	Ailing map[repository.ID]repository.Files
 	// Rereads reports whether a piece is read before it is reused.
 	Rereads func(repository.FileID) bool
 
