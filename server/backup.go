@@ -122,7 +122,7 @@ func backupSettings(in *admin.BackupSpec, all []*offsite.Attachment) (at reposit
 	case in.Location != "":
 		at, err = repository.ParseLocation(in.Location)
 	case before == nil:
-		err = errs.New(errs.InvalidArgument, "", "", "the store has no backup yet: specify SITE/BUCKET, with a name from 'cairn site list'")
+		err = errs.New(errs.InvalidArgument, "", "", "no backup is running: specify SITE/BUCKET, with a name from 'cairn site list'")
 	}
 	for _, a := range all {
 		if before == nil && a.Location == at && a.Stopped != nil {

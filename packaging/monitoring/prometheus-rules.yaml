@@ -471,7 +471,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Data in {{ $labels.subject }} is lost"
-          action: "If the bucket has versioning, bring back the earlier versions of its files. Otherwise, follow 'cairn verify', which lists the objects that may be affected"
+          action: "cairn takes what it can from the backup. If the whole bucket is gone, first give its classes another place: see docs/guides/offsite-tier.md. If the bucket has versioning, bring back the earlier versions of its files. Otherwise, follow 'cairn verify', which lists the objects that may be affected"
       - alert: CairnOffsiteFailing
         expr: max by (job, subject) (cairn_condition{condition="offsite-failing"}) > 0
         for: 10m

@@ -78,6 +78,14 @@ type BackupPlan struct {
 	Retrievals    int64    `json:"retrievals"` // of files, if the providers have archived them
 }
 
+// HasAlarm reports whether the backup in the bucket was weakened, has shrunk or lacks files. That outlasts its stop.
+func (b *OffsiteBucket) HasAlarm() bool {
+	return b.Change != nil || b.LostRound != nil || b.HasShrunk()
+}
+
+// HasShrunk reports whether the last backup round has less than half the data of an earlier one.
+func (b *OffsiteBucket) HasShrunk() bool { return b.Backup != nil && b.Backup.Fuller != nil }
+
 // HasLostData reports whether the bucket lacks data that is not on the drives.
 func (b *OffsiteBucket) HasLostData() bool { return b.LostPacks > 0 }
 

@@ -57,6 +57,7 @@ func clockDecisions() map[string]string {
 		"server/recovery/offsite.isReported":              shown,
 		"server/recovery/offsite.isRecent":                shown,
 		"server/recovery/offsite.isWithinRetention":       shown,
+		"server/recovery/offsite.reportsFuller":           shown,
 		"server/recovery/offsite.isGivenUp":               "it only lets a retrieval begin",
 		"server/recovery/offsite/tier.skipsWaiting":       "the time is from this process, and only spares requests",
 		"server/recovery/offsite/repository.WouldKeep":    "all times are the provider's, and it only raises an alarm",

@@ -112,16 +112,20 @@ func (a *Attachment) describeChange(all []*Attachment, st *State, now time.Time)
 	default:
 		add(a.Former.Changed, a.Former.Schedule.weakenings(a.Backup)...)
 	}
-	if a.Backup != nil {
-		add(st.Redirected, "has got another endpoint or place")
-	}
-	if a.Backup != nil && len(a.EarlierKeyFiles) > 0 {
+	add(st.Redirected, "has got another endpoint or place")
+	if hasBackups := a.Backup != nil || a.Stopped != nil; hasBackups && len(a.EarlierKeyFiles) > 0 {
 		add(a.PassphraseSet, "has got another passphrase")
 	}
 	if len(change.What) == 0 {
 		return nil
 	}
 	return &change
+}
+
+// isWatched reports whether the rounds of a stopped backup must still be intact. Afterwards, they are the operator's to delete.
+func (a *Attachment) isWatched(st *State, now time.Time) bool {
+	wasJustStopped := a.Former != nil && isRecent(a.Former.Changed, now)
+	return wasJustStopped || st.LostRound.isReported(now)
 }
 
 // since returns Schedule.Since for a start. A backup continues if its stop is still reported, so that a stop and a start hide neither

@@ -159,6 +159,25 @@ func TestRoundWithLessThanHalfTheDataIsReportedWhileAFullerOneIsKept(t *testing.
 	}
 }
 
+func TestStopEndsNoAlarmAboutTheRounds(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		f.put("key", 5000)
+		f.round()
+		f.delete("key")
+		f.provider.remove("data/")
+		f.round()
+		f.must(f.Offsite.StopBackup(f.t.Context()))
+		for _, want := range []bool{true, false} {
+			f.skip(16 * day)
+			f.wantCondition("backup-shrunk", want, "after the stop")
+			f.wantCondition("backup-rounds-lost", want, "after the stop")
+			if report := f.verify(); (len(report.Problems) > 0) != want || len(report.Notes) == 0 {
+				f.t.Errorf("want %t for problems, and a note, got %+v", want, report)
+			}
+		}
+	})
+}
+
 func TestFailedCheckOfTheKeyHidesNoExpiry(t *testing.T) {
 	withBackup(t, func(f *fixture) {
 		f.provider.with(func() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"time"
 
 	"cairn/server/recovery/offsite/repository"
 	"cairn/storage/base/errs"
@@ -62,4 +63,9 @@ func fullerThan(rounds []repository.FullerRound, bytes int64) (fullest *reposito
 		}
 	}
 	return fullest
+}
+
+// reportsFuller reports whether a backup that no longer runs is still said to have shrunk: for as long as a running one would.
+func (s *Summary) reportsFuller(now time.Time) bool {
+	return s.Fuller != nil && now.Before(s.Ended.AddDate(0, 0, s.Fuller.Name.KeepDays))
 }

@@ -63,7 +63,7 @@ func (s *Service) eachRelevant(
 		}
 		delete(neededBy, b.Location)
 		hasRounds := hasSite[a.Location.Site] && st.Backup != nil
-		if !b.InUse && len(b.NeededBy) == 0 && !hasRounds && b.Change == nil {
+		if !b.InUse && len(b.NeededBy) == 0 && !hasRounds && !b.HasAlarm() {
 			continue
 		}
 		if err := fn(a, st, b); err != nil {
@@ -92,8 +92,11 @@ func (s *Service) describe(a *Attachment, st *State) status.OffsiteBucket {
 	}
 	if st.Backup != nil {
 		b.Backup = new(describeRound(st.Backup))
+		if a.Backup == nil && !st.Backup.reportsFuller(s.cfg.Now()) {
+			b.Backup.Fuller = nil
+		}
 	}
-	if a.Backup != nil && st.LostRound.isReported(s.cfg.Now()) {
+	if st.LostRound.isReported(s.cfg.Now()) {
 		b.LostRound = &status.LostRound{Name: st.LostRound.Name.Label(), Began: st.LostRound.Began}
 	}
 	if p := st.Running; p.IsCurrent(s.cfg.Now()) {

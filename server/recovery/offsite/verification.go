@@ -30,13 +30,14 @@ type Verification struct {
 	Service *Service
 	Sample  int // how many packs to read from each repository
 
-	named  map[repository.ID]repository.UseTable // by rows
-	absent bool                                  // a row names data that no repository has had
-	listed map[repository.ID]*listing            // those in use
-	former map[repository.ID]formerListing       // others that rounds name
-	all    []*Attachment
-	search Search
-	report *status.Report
+	named   map[repository.ID]repository.UseTable // by rows
+	absent  bool                                  // a row names data that no repository has had
+	listed  map[repository.ID]*listing            // those in use
+	former  map[repository.ID]formerListing       // others that rounds name
+	all     []*Attachment
+	search  Search
+	skipped []string // notes
+	report  *status.Report
 }
 
 // listing is what a verification has seen of one repository.
@@ -49,6 +50,8 @@ type listing struct {
 	damaged map[repository.FileID]bool
 	faulty  bool  // a round would replace files, or count them as lost
 	err     error // ends its checks
+
+	hasRounds bool // that must be intact
 }
 
 // formerListing is what a verification has seen of a repository that is no longer in use.
@@ -87,27 +90,36 @@ func (v *Verification) Load(ctx context.Context) error {
 		return err
 	}
 	listed := map[repository.ID]*listing{}
+	var skipped []string
 	for _, a := range all {
 		st, err := v.Service.State(ctx, a.ID)
 		if err != nil {
 			return err
 		}
-		if v.named[a.ID] != nil || InUse(all, a, st) {
-			listed[a.ID] = &listing{Attachment: a, state: st, damaged: map[repository.FileID]bool{}}
+		_, siteErr := v.Service.cfg.Sites.Get(ctx, a.Location.Site)
+		isStopped := a.Backup == nil && st.Backup != nil && siteErr == nil
+		isWatched := isStopped && a.isWatched(st, v.Service.cfg.Now())
+		if v.named[a.ID] != nil || InUse(all, a, st) || isWatched {
+			listed[a.ID] = &listing{Attachment: a, state: st, damaged: map[repository.FileID]bool{}, hasRounds: a.getsRounds() || isWatched}
+		}
+		if isStopped && !isWatched && !a.getsRounds() {
+			skipped = append(skipped, a.Location.String()+": the rounds of this stopped backup are not checked. 'cairn backup list' does that")
 		}
 	}
+	v.skipped = skipped
 	v.all, v.listed, v.former = all, listed, map[repository.ID]formerListing{}
 	v.search, err = v.Service.Search(ctx)
 	_ = v.Service.repeatIncompleteSearches(ctx) // otherwise, the doubt stays until the next verification
 	return err
 }
 
-// IsNeeded reports whether the store uses any repository.
-func (v *Verification) IsNeeded() bool { return len(v.listed) > 0 || len(v.named) > 0 }
+// IsNeeded reports whether Run has anything to say.
+func (v *Verification) IsNeeded() bool { return len(v.listed)+len(v.named)+len(v.skipped) > 0 }
 
 // Run checks the repositories, and adds the results to the report. One that cannot be read counts as not checked.
 func (v *Verification) Run(ctx context.Context, report *status.Report) {
 	v.report, report.Offsite = report, v.IsNeeded()
+	report.Notes = append(report.Notes, v.skipped...)
 	var all []*listing
 	for _, l := range v.listed {
 		all = append(all, l)
@@ -122,7 +134,7 @@ func (v *Verification) Run(ctx context.Context, report *status.Report) {
 		}
 	}
 	for _, l := range all {
-		if l.faulty || l.countFaults(v.named[l.ID]) > 0 {
+		if (l.faulty && l.getsRounds()) || l.countFaults(v.named[l.ID]) > 0 {
 			_, _ = v.Service.RequestRound(ctx, l.ID) // otherwise, the daily one follows
 		}
 		if l.err != nil {
@@ -150,7 +162,7 @@ func (v *Verification) listRounds(ctx context.Context, l *listing) (err error) {
 	l.rounds, err = l.repo.Rounds(ctx)
 	if errors.Is(err, repository.ErrNoBucket) {
 		l.files = repository.Files{Packs: repository.FileTable{}, Pieces: repository.FileTable{}}
-		if l.getsRounds() {
+		if l.hasRounds {
 			v.problem(l, repository.ErrNoBucket.Error())
 		}
 	}
@@ -248,7 +260,7 @@ func (v *Verification) readSample(ctx context.Context, l *listing, orphans repos
 }
 
 func (v *Verification) checkKeyFile(ctx context.Context, l *listing) error {
-	if !l.getsRounds() {
+	if !l.hasRounds {
 		return nil
 	}
 	for _, file := range l.keyFiles() {
@@ -262,6 +274,7 @@ func (v *Verification) checkKeyFile(ctx context.Context, l *listing) error {
 		}
 		if !found {
 			v.problem(l, "the key file is missing or damaged, so the passphrase cannot open the bucket. The next round writes it again")
+			return nil
 		}
 	}
 	return nil
@@ -269,7 +282,7 @@ func (v *Verification) checkKeyFile(ctx context.Context, l *listing) error {
 
 // checkRounds names the kept rounds that lack files. One of a tier is a problem only until the store has written an intact one.
 func (v *Verification) checkRounds(ctx context.Context, l *listing) error {
-	if !l.getsRounds() {
+	if !l.hasRounds {
 		return nil
 	}
 	own := l.state.Issued.Writer

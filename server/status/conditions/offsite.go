@@ -20,7 +20,8 @@ func offsiteConditions() []Row {
 		Name: "offsite-lost", Severity: status.Critical,
 		When:  "a provider has lost or damaged data that the store does not have on its drives",
 		Title: "Data in %s is lost",
-		Do: "If the bucket has versioning, bring back the earlier versions of its files. " +
+		Do: "cairn takes what it can from the backup. If the whole bucket is gone, first give its classes another place: " +
+			"see docs/guides/offsite-tier.md. If the bucket has versioning, bring back the earlier versions of its files. " +
 			"Otherwise, follow 'cairn verify', which lists the objects that may be affected",
 		find: ofOffsite(offsiteLost),
 	}, {
@@ -56,7 +57,7 @@ func offsiteConditions() []Row {
 		Title: "Rounds of the backup are missing in %s",
 		Do: "Check that no rule or program deletes objects there. 'cairn backup list' shows the rounds that are left. " +
 			"This ends with the first round after you have put the files back, or when the rounds would have expired",
-		find: ofOffsite(func(_ *View, b *status.OffsiteBucket) *found {
+		find: ofBackups(func(_ *View, b *status.OffsiteBucket) *found {
 			if b.LostRound == nil {
 				return nil
 			}
@@ -68,13 +69,13 @@ func offsiteConditions() []Row {
 			"a shorter retention, an interval of over a day, or a class to leave out",
 		Title: "The backup to %s protects less than before",
 		Do:    unintendedChange,
-		find:  backupChanged,
+		find:  ofBackups(backupChanged),
 	}, {
 		Name: "backup-shrunk", Severity: status.Warning,
 		When:  "the last backup has less than half the data of an earlier round that has not expired",
 		Title: "The backup to %s has shrunk to less than half",
 		Do:    "If the store has lost data, restore the earlier round before it expires. 'cairn backup list' shows it. This ends with that round",
-		find:  ofOffsite(backupShrunk),
+		find:  ofBackups(backupShrunk),
 	}, {
 		Name: "offsite-expires", Severity: status.Warning,
 		When:  "the provider has announced that one of its rules will delete files of a backup or tier",
@@ -109,10 +110,19 @@ func offsiteConditions() []Row {
 
 // ofOffsite returns a function that finds conditions of the buckets that are in use. find returns nil for none.
 func ofOffsite(find func(*View, *status.OffsiteBucket) *found) func(*View) []found {
+	return ofBackups(func(v *View, b *status.OffsiteBucket) *found {
+		if !b.InUse {
+			return nil
+		}
+		return find(v, b)
+	})
+}
+
+// ofBackups is ofOffsite for conditions that outlast the use of a bucket, so that a stop does not end them.
+func ofBackups(find func(*View, *status.OffsiteBucket) *found) func(*View) []found {
 	return func(v *View) (all []found) {
 		for i := range v.Status.Offsite {
-			b := &v.Status.Offsite[i]
-			if f := find(v, b); f != nil && b.InUse {
+			if f := find(v, &v.Status.Offsite[i]); f != nil {
 				all = append(all, *f)
 			}
 		}
@@ -120,19 +130,16 @@ func ofOffsite(find func(*View, *status.OffsiteBucket) *found) func(*View) []fou
 	}
 }
 
-// backupChanged also covers the buckets that are no longer in use.
-func backupChanged(v *View) (all []found) {
-	for i := range v.Status.Offsite {
-		if b := &v.Status.Offsite[i]; b.Change != nil {
-			text := fmt.Sprintf("It %s. %s", strings.Join(b.Change.What, ", and "), unintendedChange)
-			all = append(all, found{subject: b.Location, since: &b.Change.At, text: text})
-		}
+func backupChanged(_ *View, b *status.OffsiteBucket) *found {
+	if b.Change == nil {
+		return nil
 	}
-	return all
+	text := fmt.Sprintf("It %s. %s", strings.Join(b.Change.What, ", and "), unintendedChange)
+	return &found{subject: b.Location, since: &b.Change.At, text: text}
 }
 
 func backupShrunk(_ *View, b *status.OffsiteBucket) *found {
-	if b.Schedule == nil || b.Backup == nil || b.Backup.Fuller == nil {
+	if !b.HasShrunk() {
 		return nil
 	}
 	fuller := b.Backup.Fuller
@@ -146,7 +153,10 @@ func offsiteExpires(_ *View, b *status.OffsiteBucket) *found {
 		return nil
 	}
 	f := &found{subject: b.Location, text: fmt.Sprintf("It has announced that (%s). Remove that rule at the provider: cairn needs its "+
-		"old files, and deletes the others itself. No more data of a tier moves there until the rule is gone", b.Policy.Expiry)}
+		"old files, and deletes the others itself", b.Policy.Expiry)}
+	if len(b.Classes) > 0 {
+		f.text += ". No more data moves there until the rule is gone"
+	}
 	if b.OnlyBytes > 0 {
 		f.severity = status.Critical
 	}
