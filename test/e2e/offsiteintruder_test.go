@@ -111,14 +111,17 @@ func TestOffsiteBackupOutlastsAnIntruderWithTheRootKey(t *testing.T) {
 
 	// The operator follows docs/failures/leaked-key.md.
 	p.stop(clusterMax)
-	testkit.Must(t, os.Remove(filepath.Join(p.data, "credentials.json")))
-	p.start()
-	if out := p.mustAdmin("user", "revoke", leaked.access, "--yes"); !strings.Contains(out, "theirs") {
+	replaced := filepath.Join(t.TempDir(), "cairn.yaml")
+	testkit.Must(t, os.WriteFile(replaced, []byte("root-access-key: NEWROOTKEY\nroot-secret-key: the-new-root-secret\n"), 0o600))
+	p.args = append(p.args, "--config", replaced)
+	p.launch()
+	p.waitReady(startTimeout)
+	if out := p.mustAdmin("user", "revoke", leaked.access, "--yes", "--config", replaced); !strings.Contains(out, "theirs") {
 		t.Errorf("the revocation does not name the intruder's site:\n%s", out)
 	}
 	loot, _ := listKeys(t, foreign.store.client(), &s3.ListObjectsV2Input{Bucket: new("loot")})
-	if code, out, why := p.admins("backup", "start", "--wait"); code == 0 {
-		t.Errorf("a round has gone to the intruder's site: %s%s", out, why)
+	if code, out, why := p.admins("backup", "start", "--wait", "--config", replaced); code == 0 || !strings.Contains(why, "revoked") {
+		t.Errorf("want no round for the intruder's site, got exit code %d: %s%s", code, out, why)
 	}
 	if now, _ := listKeys(t, foreign.store.client(), &s3.ListObjectsV2Input{Bucket: new("loot")}); !slices.Equal(now, loot) {
 		t.Errorf("the intruder had %q, and now has %q", loot, now)

@@ -249,7 +249,8 @@ func untold() map[string]string {
 		"bring it home with 'cairn media'":         "without arguments, the command changes nothing",
 		"was not created by 'cairn keys export'":   "it recommends nothing",
 		"with its passphrase, in 'cairn media'":    "without arguments, the command changes nothing",
-		"use 'cairn media' to assign its classes":  "TestRestoredMetadataFindsDataThatHasMovedFromOneTierToAnother makes such a move",
+		"Use 'cairn media' to assign its classes":  "TestCopyReplacesOnlyABucketThatIsGoneAndGetsNoMoreData follows it",
+		"The backup also downloads all data":       "TestCompleteRoundHasTheDataOfTiersAndSendsNothingTwice follows it",
 		"repeat that 'cairn media' command":        "TestRestoredMetadataFindsDataThatHasMovedToATierSince follows it",
 		"'cairn backup list'":                      "the command changes nothing",
 		"until you run 'cairn protect'":            "without arguments, the command changes nothing",
@@ -258,8 +259,7 @@ func untold() map[string]string {
 
 		"stay in cairn until you run": "TestSwitchSendsEarlierWritesBack follows it",
 
-		"if you trust its endpoint, register": "TestRevokingAKeyEndsTheKeysOfItsImport in server follows it",
-		"if you trust its endpoint and the":   "TestRevokedKeyGetsNoFurtherRound in server follows it",
+		"if you trust its endpoint and the": "TestRevokedKeyGetsNoFurtherRound in server follows it",
 
 		"If it fails while the server is stopped": "TestLayoutsHoldWhatPlanPredicts follows it for two drives",
 		"it has lost them":                        "TestObjectThatHasExpiredAtBothSitesIsSentAgainOnlyOnRequest follows it",

@@ -89,7 +89,7 @@ func TestOffsiteBackupWorksAsTheManualSays(t *testing.T) {
 		s.says(false, "cairn site remove cloud --yes", "run 'cairn backup stop' first")
 		s.versioning("Enabled")
 		s.says(false, "cairn replication add photos cloud/acme-backup", "--replace and --bucket")
-		for _, command := range marked["offsite: settings"] {
+		for _, command := range slices.Concat(marked["offsite: tiers"], marked["offsite: settings"]) {
 			printed += s.do(command)
 		}
 		s.says(true, "cairn status", "backups are stopped")
@@ -98,6 +98,9 @@ func TestOffsiteBackupWorksAsTheManualSays(t *testing.T) {
 		s.says(true, "cairn backup start cloud/acme-backup --wait", "The passphrase exists since")
 		s.do("cairn backup stop")
 		s.do("cairn site remove cloud --yes")
+		s.says(true, "cairn status", "It was stopped")
+		s.advanceClocks(7 * 24 * time.Hour)
+		s.condition("backup-changed:cloud/acme-backup", false)
 		s.says(true, "cairn status", "There is no backup elsewhere")
 		compare(printed)
 	})
@@ -153,7 +156,9 @@ func TestBackupStartChangesOnlyWhatItNames(t *testing.T) {
 		s.advanceClocks(4 * time.Hour)
 		s.condition("backup-late", true)
 		s.condition("offsite-failing:cloud/acme", true)
-		warnings := slices.DeleteFunc(s.status().Warnings, func(w string) bool { return !strings.Contains(w, "backup") })
+		warnings := slices.DeleteFunc(s.status().Warnings, func(w string) bool {
+			return !strings.Contains(w, "backup") || strings.Contains(w, "another passphrase")
+		})
 		if len(warnings) != 1 || !strings.Contains(warnings[0], "the site is unreachable") {
 			s.Errorf("want one warning with the cause, got %q", warnings)
 		}

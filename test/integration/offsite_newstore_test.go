@@ -214,7 +214,7 @@ func TestTargetOfAlarmsIsToldBeforeItLosesThem(t *testing.T) {
 	t.Parallel()
 	_, s, _ := startWithBackup(t)
 	messages := s.addTarget()
-	for _, silence := range [][]string{{"alarms", "tell"}, {"events", "target", "remove", "hooks", "--yes"}} {
+	for _, silence := range [][]string{{"alarms", "tell", "--yes"}, {"events", "target", "remove", "hooks", "--yes"}} {
 		s.cairn("alarms", "tell", "hooks")
 		before := messages.Load()
 		if s.cairn(silence...); messages.Load() == before {

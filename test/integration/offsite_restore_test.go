@@ -226,18 +226,11 @@ func TestRestoredStoreKeepsItsTierBringsTheRestHomeAndReplicatesOnRequest(t *tes
 	if after, err := restored.Status(t.Context()); err != nil || after.StoreID == before.StoreID {
 		t.Errorf("the store has the ID %s (%v), want a new one", after.StoreID, err)
 	}
-	var reads atomic.Int64
-	cloud.deny.Store(new(func(r *http.Request) bool {
-		if strings.HasPrefix(r.URL.Path, "/acme-backup/data/") {
-			reads.Add(1)
-		}
-		return false
-	}))
-	wait.Until(t, restorePatience, "reads without the backup, before the confirmation", func() bool {
-		reads.Store(0)
-		wantObjects(t, restored.s3, want)
-		return reads.Load() == 0
+	wait.Until(t, restorePatience, "all data at home that belongs there, before the confirmation", func() bool {
+		now, err := restored.Status(t.Context())
+		return err == nil && (now.OffsiteMoves == nil || now.OffsiteMoves.HomeBytes == 0)
 	})
+	wantObjects(t, restored.s3, want)
 	restored.put("later", 5000, nil)
 	cloud.registerAgain(restored)
 	restored.awaitStatus("contacts no site")
@@ -245,6 +238,18 @@ func TestRestoredStoreKeepsItsTierBringsTheRestHomeAndReplicatesOnRequest(t *tes
 		t.Error("the store has replicated before its confirmation")
 	}
 	wantText(t, restored.cairn("confirm", "--yes"), "photos to cloud/photos")
+	var reads atomic.Int64
+	cloud.deny.Store(new(func(r *http.Request) bool {
+		if strings.HasPrefix(r.URL.Path, "/acme-backup/data/") {
+			reads.Add(1)
+		}
+		return false
+	}))
+	wait.Until(t, restorePatience, "reads without the backup", func() bool {
+		reads.Store(0)
+		describe(t, restored.s3)
+		return reads.Load() == 0
+	})
 	wait.NoError(t, restorePatience, func() error {
 		_, err := cloud.s3.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: new("photos"), Key: new("later")})
 		return err

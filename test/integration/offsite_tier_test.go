@@ -54,7 +54,7 @@ func (s *offsiteStore) awaitOnlyIn(location string, want bool) {
 		})
 	}
 	if !wait.Poll(restorePatience, 200*time.Millisecond, reached) {
-		s.t.Fatalf("want %t for data only in %s", want, location)
+		s.t.Fatalf("want %t for data only in %s: %s", want, location, s.output("status", "--json"))
 	}
 }
 
@@ -224,7 +224,7 @@ func TestSiteKeepsItsEndpointIfTheNewOneLacksTheDataOfATier(t *testing.T) {
 	refused(t, "the bucket does not exist", replace(other, other.endpoint)...)
 	_, err := other.s3.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: new("acme-cold")})
 	testkit.Must(t, err)
-	refused(t, "the present place still works", replace(other, other.endpoint)...)
+	refused(t, "the new place is not this bucket", replace(other, other.endpoint)...)
 	cairn(t, replace(cloud, cloud.newEndpoint())...)
 	wantObjects(t, s.s3, want)
 }

@@ -101,9 +101,14 @@ func TestVerifyFindsWhatABackupLacks(t *testing.T) {
 		v.west.intercept(nil)
 
 		for _, c := range [][2]string{{"keys/", "key file"}, {"rows/", "1 file with metadata"}, {"rounds/", "last round"}} {
-			v.west.delete(v.lastFile(c[0]), "")
+			name := v.lastFile(c[0])
+			_, saved := v.west.get(name, "")
+			v.west.delete(name, "")
 			v.wantVerified(0, c[1], offsite.KindFile)
-			v.round()
+			if v.round(); c[0] != "keys/" { // a round cannot repair the earlier ones
+				v.wantVerified(0, "round", offsite.KindFile)
+				v.west.put(name, saved)
+			}
 			v.wantVerified(0, "")
 		}
 
@@ -118,7 +123,7 @@ func TestVerifyFindsWhatABackupLacks(t *testing.T) {
 		}
 		wait.Until(t, time.Minute, "a round that replaces the damaged pack", func() bool { return v.lastFile("data/") != pack })
 		v.round()
-		v.wantVerified(10, "but a later one can")
+		v.wantVerified(10, "although a later one can", offsite.KindFile)
 
 		v.west.intercept(func(w http.ResponseWriter, _ *http.Request) bool {
 			w.WriteHeader(http.StatusServiceUnavailable)
