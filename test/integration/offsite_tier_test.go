@@ -54,7 +54,7 @@ func (s *offsiteStore) awaitOnlyIn(location string, want bool) {
 		})
 	}
 	if !wait.Poll(restorePatience, 200*time.Millisecond, reached) {
-		s.t.Fatalf("want %t for data only in %s: %s", want, location, s.output("status", "--json"))
+		s.t.Fatalf("want %t for data only in %s: %s", want, location, s.output("status"))
 	}
 }
 
@@ -91,7 +91,11 @@ func TestRestoredStoreUsesItsIntactTierAgainWithoutATransfer(t *testing.T) {
 	restored := startOffsiteStore(t, cfg)
 	wantText(t, restored.cairn("confirm", "--yes"), "downloads from the backup what they lack")
 	restored.awaitOnlyIn("cloud/acme-cold", true)
-	restored.awaitOnlyIn("cloud/acme-backup", false)
+	wait.Until(t, restorePatience, "the end of all moves", func() bool {
+		now, err := restored.Status(t.Context())
+		return err == nil && now.OffsiteMoves == nil
+	})
+	cloud.denyBucket("acme-backup")
 	wantObjects(t, restored.s3, want)
 }
 
