@@ -47,7 +47,7 @@ type OffsiteBucket struct {
 // LostRound is the latest kept backup round of which the provider has lost a file. Earlier ones may lack files too.
 type LostRound struct {
 	Name  string    `json:"name"`
-	Began time.Time `json:"began,omitzero"`
+	Began time.Time `json:"began"` // zero: unknown, because the manifest itself is lost
 }
 
 // BackupChange is a recent change after which a backup protects less.
