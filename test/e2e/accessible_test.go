@@ -95,6 +95,18 @@ func (p *tab) nameless() (found []string) {
 // is left out, comes out of turn or does not show that it has the focus.
 func (p *tab) checkKeyboard(name string) {
 	p.t.Helper()
+	const redrawsMax = 5 // they are seconds apart, so a walk that begins after one usually ends before the next
+	for range redrawsMax {
+		if p.walkControls(name) {
+			return
+		}
+	}
+	p.t.Errorf("%s: the page replaces its controls faster than the tab key can visit them", name)
+}
+
+// walkControls checks the controls that the page has now. It returns false if the page has replaced them before the end.
+func (p *tab) walkControls(name string) bool {
+	p.t.Helper()
 	var want []string
 	err := p.run(`(() => {
 		for (const m of document.querySelectorAll('.message')) m.remove(); // they go by themselves, and might now
@@ -118,20 +130,29 @@ func (p *tab) checkKeyboard(name string) {
 			Index int
 			Shows bool
 			Date  bool // several presses lead through its parts
+			Stale bool // a page with live figures has replaced its controls
 			What  string
 		}
-		if err := p.run(`(() => { const e = document.activeElement, s = getComputedStyle(e); return {index: window.order.indexOf(e), shows: s.outlineStyle !== 'none' && parseFloat(s.outlineWidth) > 0, date: e.matches('[type^=date]'), what: e.outerHTML.slice(0, 100)}; })()`, &at); err != nil {
+		err := p.run(`(() => {
+			const e = document.activeElement, s = getComputedStyle(e);
+			return {index: window.order.indexOf(e), shows: s.outlineStyle !== 'none' && parseFloat(s.outlineWidth) > 0,
+				date: e.matches('[type^=date]'), stale: window.order.some((c) => !c.isConnected), what: e.outerHTML.slice(0, 100)};
+		})()`, &at)
+		if err != nil {
 			p.t.Fatalf("%s: %v", name, err)
 		}
 		switch {
+		case at.Stale:
+			return false
 		case at.Index < 0 && last == len(want)-1:
 		case at.Date && at.Index == last:
 		case at.Index < 0 || last >= 0 && at.Index != (last+1)%len(want):
 			p.t.Errorf("%s: from %s the tab key does not lead to what comes next, but to %d of %q: %s", name, want[max(last, 0)], at.Index, want, at.What)
-			return
+			return true
 		case !at.Shows:
 			p.t.Errorf("%s: %s does not show that it has the focus", name, want[at.Index])
 		}
 		last = at.Index
 	}
+	return true
 }
