@@ -198,11 +198,20 @@ func TestRepairSpeed(t *testing.T) {
 			t.Errorf("one drive read %d bytes for it, all others together %d", most, sum-most)
 		}
 
-		putsWere, getsWere := s.clients("alone", 250, 5*time.Millisecond)
-		var puts, gets []time.Duration
-		_, took = s.emptied(dir, func() { puts, gets = s.clients("beside", 250, 5*time.Millisecond) })
+		// One rebuild lasts for so few requests that chance would decide their 99th percentile.
+		const rebuilds, requests, pause = 4, 250, 5 * time.Millisecond
+		var puts, gets, putsWere, getsWere []time.Duration
+		for range rebuilds {
+			p, g := s.clients("alone", requests, pause)
+			putsWere, getsWere = append(putsWere, p...), append(getsWere, g...)
+		}
+		for range rebuilds {
+			var p, g []time.Duration
+			_, took = s.emptied(dir, func() { p, g = s.clients("beside", requests, pause) })
+			puts, gets = append(puts, p...), append(gets, g...)
+		}
 		t.Logf("beside clients it took %v. p99 of writes %v, was %v; of reads %v, was %v", took, p99(puts), p99(putsWere), p99(gets), p99(getsWere))
-		if p99(puts) > 2*p99(putsWere) || p99(gets) > 2*p99(getsWere) {
+		if p99(puts) > p99(putsWere)*7/4 || p99(gets) > p99(getsWere)*7/4 {
 			t.Error("clients notice it")
 		}
 		s.wantClean()
