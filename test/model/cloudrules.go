@@ -75,7 +75,9 @@ func (m manifest) succeeds(earlier manifest) bool {
 		return false
 	}
 	byAnyRound := earlier.kind == tierKind || earlier.kind == checkpointKind
-	return m.kind == forgottenKind || (m.kind == earlier.kind && m.kind != leaseKind) || (byAnyRound && m.isRound())
+	succeedsAsRound := byAnyRound && m.isRound()
+	succeedsByKind := m.kind == earlier.kind && m.kind != leaseKind
+	return m.kind == forgottenKind || succeedsByKind || succeedsAsRound
 }
 
 // expired reports whether one of all has succeeded m for its retention and a grace. A lease needs no successor.

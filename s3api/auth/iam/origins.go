@@ -27,6 +27,8 @@ type originRow struct {
 	Revoked bool   `json:"revoked,omitempty"`
 }
 
+func (r *originRow) outlivesUser() bool { return r.Creator || r.Revoked }
+
 func originOf(owner, accessKey, serial string) string { return owner + "/" + accessKey + ":" + serial }
 
 func (k *keyRow) origin(accessKey string) string {
@@ -115,7 +117,8 @@ const originsRemovedMax = 32
 func removeOrigins(t *rows.Tx, userID string) error {
 	page, _, err := t.Reader.IdentityPage(originsPrefix+userID+"/", "", originsRemovedMax)
 	for i := 0; i < len(page) && err == nil; i++ {
-		if row, damage := rows.GetOrNew[originRow](t, page[i].Key); damage != nil || (!row.Creator && !row.Revoked) {
+		row, damage := rows.GetOrNew[originRow](t, page[i].Key)
+		if damage != nil || !row.outlivesUser() {
 			err = t.Remove(page[i].Key)
 		}
 	}

@@ -55,7 +55,7 @@ func (s *Server) checkLock(q *request) *Refusal {
 	if age == 0 || (!deletes && !q.putsObject()) {
 		return nil
 	}
-	header := s.ask(q, http.MethodHead, q.URL.EscapedPath(), "").Header()
+	header := s.sendOwn(q, http.MethodHead, q.URL.EscapedPath(), "").Header()
 	written, err := http.ParseTime(header.Get("Last-Modified"))
 	now, _ := http.ParseTime(header.Get("Date")) // a handler without a server sends none
 	if err == nil && cmp.Or(now, time.Now()).Sub(written) < age {

@@ -142,13 +142,13 @@ func (s *Server) forward(q *request) *httptest.ResponseRecorder {
 	q.store.ServeHTTP(got, r)
 	createsBucket := q.Method == http.MethodPut && q.key == "" && q.URL.RawQuery == ""
 	if s.profile.AlwaysVersions && createsBucket && got.Code == http.StatusOK {
-		s.ask(q, http.MethodPut, "/"+q.bucket+"?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+		s.sendOwn(q, http.MethodPut, "/"+q.bucket+"?versioning=", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
 	}
 	return got
 }
 
-// ask sends the provider's own request to the store behind q.
-func (s *Server) ask(q *request, method, target, body string) *httptest.ResponseRecorder {
+// sendOwn sends the provider's own request to the store behind q.
+func (s *Server) sendOwn(q *request, method, target, body string) *httptest.ResponseRecorder {
 	r := httptest.NewRequestWithContext(q.Context(), method, target, strings.NewReader(body))
 	sum := sha256.Sum256([]byte(body))
 	r.Header.Set("X-Amz-Content-Sha256", hex.EncodeToString(sum[:]))

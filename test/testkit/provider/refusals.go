@@ -156,7 +156,7 @@ func (s *Server) isLocked(q *request) bool {
 	if q.hasHeader("X-Amz-Object-Lock-Mode") {
 		return true
 	}
-	return strings.Contains(s.ask(q, http.MethodGet, "/"+q.bucket+"?object-lock=", "").Body.String(), "<DefaultRetention>")
+	return strings.Contains(s.sendOwn(q, http.MethodGet, "/"+q.bucket+"?object-lock=", "").Body.String(), "<DefaultRetention>")
 }
 
 func (s *Server) checkParts(q *request) *Refusal {

@@ -73,7 +73,7 @@ func (s *Server) announceOldExpiry(q *request, header http.Header) {
 			Days int `xml:"NoncurrentVersionExpiration>NoncurrentDays"`
 		}
 	}
-	_ = xml.Unmarshal(s.ask(q, http.MethodGet, "/"+q.bucket+"?lifecycle=", "").Body.Bytes(), &setting) // an error has no rules
+	_ = xml.Unmarshal(s.sendOwn(q, http.MethodGet, "/"+q.bucket+"?lifecycle=", "").Body.Bytes(), &setting) // an error has no rules
 	header.Del("X-Amz-Expiration")
 	for _, rule := range setting.Rule {
 		if f := rule.Filter; rule.Days > 0 && f.Tag == nil && strings.HasPrefix(q.key, f.Prefix+f.AndPrefix) {

@@ -72,7 +72,8 @@ func (r *Round) checkIsSuccessor(ctx context.Context, all repository.Rounds) err
 			continue
 		}
 		m, err := r.archive.Manifest(ctx, other.RoundName)
-		if lost := errors.Is(err, repository.ErrMissing) || errors.Is(err, repository.ErrDamaged); err != nil && !lost {
+		isLost := errors.Is(err, repository.ErrMissing) || errors.Is(err, repository.ErrDamaged)
+		if err != nil && !isLost {
 			return err
 		}
 		if err == nil && m.Began.After(r.Began) {
