@@ -91,10 +91,7 @@ func TestRestoredStoreUsesItsIntactTierAgainWithoutATransfer(t *testing.T) {
 	restored := startOffsiteStore(t, cfg)
 	wantText(t, restored.cairn("confirm", "--yes"), "downloads from the backup what they lack")
 	restored.awaitOnlyIn("cloud/acme-cold", true)
-	wait.Until(t, restorePatience, "the end of all moves", func() bool {
-		now, err := restored.Status(t.Context())
-		return err == nil && now.OffsiteMoves == nil
-	})
+	restored.awaitOnlyIn("cloud/acme-backup", false)
 	cloud.denyBucket("acme-backup")
 	wantObjects(t, restored.s3, want)
 }

@@ -29,6 +29,7 @@ const day = 24 * time.Hour
 type fixture struct {
 	*core.Core
 	t        *testing.T
+	options  harness.Options
 	provider *fakeProvider
 	bucket   harness.Bucket
 	repo     *repository.Repository
@@ -49,16 +50,16 @@ func withIdleBackup(t *testing.T, workers bool, test func(*fixture)) {
 	harness.Unencrypted(t)
 	bubble.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, provider: newFakeProvider(t), want: map[string][]byte{}, random: rand.NewChaCha8([32]byte{})}
-		f.Core = harness.MustOpen(t, harness.Options{
+		f.options = harness.Options{
 			FS: memfs.New(), Dir: "/store", Zones: 1, DrivesPerZone: 1, Workers: workers, Env: func(e *core.Env) {
 				e.DialSite = f.provider.dial
 				e.Now = func() time.Time { return time.Now().Add(time.Duration(f.ahead.Load())) }
 			},
-		})
-		defer f.Close()
+		}
+		f.open()
+		defer func() { f.Close() }() // a test may replace the store
 		f.bucket = harness.MustMakeBucket(t, f.Core, "bucket")
-		cloud := site.Site{Name: "cloud", Kind: site.S3, Endpoint: "http://cloud", Region: "r", AccessKey: "a", SecretKey: "s", Plaintext: true}
-		f.must(f.Sites.Put(t.Context(), cloud, false))
+		f.must(f.Sites.Put(t.Context(), cloudSite(), false))
 		attached, err := f.Offsite.Attach(t.Context(), repository.Location{Site: "cloud", Bucket: "backup"}, "")
 		f.must(err)
 		f.repo, err = f.Offsite.Open(t.Context(), attached.ID)
@@ -66,6 +67,10 @@ func withIdleBackup(t *testing.T, workers bool, test func(*fixture)) {
 		f.must(f.Offsite.StartBackup(t.Context(), attached.ID, offsite.Schedule{Every: day, KeepDays: 30}))
 		test(f)
 	})
+}
+
+func cloudSite() site.Site {
+	return site.Site{Name: "cloud", Kind: site.S3, Endpoint: "http://cloud", Region: "r", AccessKey: "a", SecretKey: "s", Plaintext: true}
 }
 
 func (f *fixture) must(err error) {

@@ -10,6 +10,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -75,6 +76,8 @@ type Mover struct {
 	reach   topology.BoundsTracker
 	holders []repository.ID // that could have data when the last pass began
 	pass    *pass           // nil: between passes
+	// soughtBytes is pass.strayBytes of the last pass that has sought part lists, or 0 if that must be repeated.
+	soughtBytes int64
 
 	thorough  bool      // the next pass is
 	urgent    bool      // the next pass waits neither for checkAt nor for resting drives
@@ -156,6 +159,7 @@ func (m *Mover) follow(places Places) {
 	}
 	if gained {
 		m.thorough, m.urgent, m.restUntil = true, true, time.Time{}
+		m.soughtBytes = 0
 	}
 	m.places, m.led = places, led
 }
@@ -177,6 +181,7 @@ func (m *Mover) begin(ctx context.Context, all []*offsite.Attachment) (err error
 		return err
 	}
 	m.pass, m.thorough, m.urgent = p, false, false
+	m.soughtBytes = cmp.Or(p.strayBytes, m.soughtBytes)
 	return nil
 }
 
@@ -197,6 +202,9 @@ func (m *Mover) end(ctx context.Context, all []*offsite.Attachment) {
 	}
 	if p.incomplete {
 		m.inRow++
+		if p.strayBytes != 0 {
+			m.soughtBytes = 0
+		}
 		pause = retry.Delay(m.cfg.Every/retryMinDivisor, retryMax*m.cfg.Every, m.inRow)
 	} else {
 		m.inRow = 0

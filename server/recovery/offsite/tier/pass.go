@@ -33,6 +33,8 @@ type pass struct {
 	thorough bool
 	noticed  map[storage.BucketID]bool
 	mayWake  bool // resting drives
+	// strayBytes is not 0 if the pass reads all buckets for part lists: see countStrayBytes.
+	strayBytes int64
 
 	sections map[section]bool
 	scans    []scan      // that are left
@@ -61,12 +63,13 @@ type scan struct {
 	after  *rangestate.LifecyclePos
 }
 
-// candidate is a version or an incomplete upload whose data can be misplaced.
+// candidate is a version, an incomplete upload or a part list whose data can be misplaced.
 type candidate struct {
 	bucket storage.BucketID
 	key    storage.Key
 	seq    storage.Seq       // of a version
 	upload *metapb.UploadRow // or
+	listOf storage.Seq       // or the upload of a part list
 	part   int               // parts up to this number have been read
 	class  storage.StorageClass
 }
@@ -113,8 +116,15 @@ func (p *pass) plan(ctx context.Context, all []*offsite.Attachment) (err error) 
 	if err != nil {
 		return err
 	}
+	mayWrite := p.mayWake || !p.cfg.Cluster.MoveWaits(storage.Standard)
+	if bytes := p.countStrayBytes(all, states); bytes != p.soughtBytes && mayWrite {
+		p.strayBytes = bytes
+	}
 	confirmed, buckets := p.cfg.Confirmed(ctx) == nil, map[storage.BucketID]bool{}
 	for s, c := range counters {
+		if p.strayBytes != 0 {
+			buckets[s.bucket] = true
+		}
 		to := p.places[s.class]
 		switch {
 		case !p.canBeMisplaced(s, c, holders):
@@ -191,7 +201,12 @@ func (p *pass) scanPage(ctx context.Context) error {
 			attributes = o.GetAttributes()
 		}
 		hasChunks := row.Upload != nil || (row.Object.GetSize() > 0 && !row.Inline)
-		if hasChunks && p.sections[section{s.bucket, classOf(attributes)}] {
+		isSelected := p.sections[section{s.bucket, classOf(attributes)}]
+		wantsList := isSelected || p.strayBytes != 0
+		if upload := row.Object.GetData().GetUploadSeq(); upload != 0 && wantsList {
+			p.found = append(p.found, candidate{bucket: s.bucket, key: storage.Key(row.Key), listOf: storage.Seq(upload)})
+		}
+		if hasChunks && isSelected {
 			p.found = append(p.found, candidate{
 				bucket: s.bucket, key: storage.Key(row.Key), seq: storage.Seq(row.Object.GetSeq()), upload: row.Upload,
 				class: classOf(attributes),
@@ -222,6 +237,8 @@ func (p *pass) readCandidate(ctx context.Context) error {
 	read := p.readVersion
 	if c.upload != nil {
 		read = p.readUpload
+	} else if c.listOf != 0 {
+		read = p.readPartList
 	}
 	more, err := read(ctx, c)
 	switch kind := errs.KindOf(err); {

@@ -1,0 +1,87 @@
+package offsite_test
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"cairn/cluster/meta/metarpc"
+	"cairn/cluster/meta/rangestate"
+	"cairn/proto/metapb"
+	"cairn/s3api/objects"
+	"cairn/server/config"
+	"cairn/server/core"
+	"cairn/server/recovery/backup"
+	"cairn/server/recovery/offsite/repository"
+	"cairn/server/recovery/offsite/restore"
+	"cairn/storage"
+	"cairn/test/testkit/harness"
+	"cairn/test/testkit/memfs"
+	testtier "cairn/test/testkit/tier"
+	"cairn/test/testkit/wait"
+)
+
+// restoreFrom replaces the store with one that is restored from the last round of a repository.
+func (f *fixture) restoreFrom(at repository.Location) {
+	f.t.Helper()
+	const passphrase = "the passphrase of the test"
+	_, err := f.Offsite.Attach(f.t.Context(), at, passphrase)
+	f.must(err)
+	f.must(f.Close())
+	f.options.FS = memfs.New()
+	cfg, env := config.Default(), core.Env{FS: f.options.FS, Tune: harness.Small}
+	cfg.DataDir, cfg.Zones, cfg.DrivesPerZone, cfg.Reserve = f.options.Dir, 1, 1, 1
+	f.options.Env(&env)
+	options := restore.Options{Site: cloudSite(), Bucket: at.Bucket, Prefix: at.Prefix, Passphrase: passphrase}
+	_, err = core.RestoreStore(f.t.Context(), cfg, env, options)
+	f.must(err)
+	f.open()
+}
+
+func (f *fixture) open() {
+	f.t.Helper()
+	f.Core = harness.MustOpen(f.t, f.options)
+	f.bucket.Core = f.Core
+}
+
+// packsIn returns the packs of a repository that the store's rows name.
+func (f *fixture) packsIn(id repository.ID) (packs []repository.FileID) {
+	f.t.Helper()
+	var rows bytes.Buffer
+	_, err := f.BackupRows(f.t.Context(), &backup.Pos{}, &rows, func() {})
+	f.must(err)
+	for key, value, rest, ok := metarpc.CutRow(rows.Bytes()); ok; key, value, rest, ok = metarpc.CutRow(rest) {
+		if !rangestate.CanHaveData(key) {
+			continue
+		}
+		row, err := rangestate.DecodeDataRow(key, value)
+		if f.must(err); repository.ID(row.Data.Repository()) == id {
+			packs = append(packs, repository.PacksOf(row.Data.Offsite)...)
+		}
+	}
+	return packs
+}
+
+func (f *fixture) putParts(key string, class storage.StorageClass) {
+	f.t.Helper()
+	f.want[key] = bytes.Repeat([]byte(key), 5000)
+	attributes := &metapb.Attributes{StorageClass: string(class)}
+	in := &objects.CreateUploadInput{Bucket: f.bucket.Name, Key: storage.Key(key), Attributes: attributes}
+	f.must(harness.PutParts(f.t.Context(), f.Objects, in, f.want[key]))
+}
+
+// No counter shows misplaced data here, as in a store whose parts have come home before an upgrade.
+func TestPartListComesHomeWithoutItsParts(t *testing.T) {
+	testtier.Integration(t)
+	withBackup(t, func(f *fixture) {
+		f.leaveOutCold()
+		f.putParts("key", storage.StandardIA)
+		f.assign("cold").until("the data", hasData)
+		f.round()
+		f.restoreFrom(f.repo.Location)
+		if !hasData(f.state()) {
+			f.t.Fatal("the backup has no part list")
+		}
+		wait.Until(f.t, 10*time.Minute, "the part list on the drives", func() bool { return len(f.packsIn(f.repo.Key.ID)) == 0 })
+	})
+}
