@@ -196,7 +196,7 @@ func (a *assembly) add(ctx context.Context, ref *metapb.ChunkRef, where *crypt.W
 func (a *assembly) likeLost(ref *metapb.ChunkRef, where *crypt.Where) {
 	var all, hinted []piece
 	at := int64(0)
-	for _, o := range a.w.Data.GetChunks() {
+	for _, o := range a.w.Data.Refs() {
 		begins := o.Segment == 0 && o.Stream == where.Stream && o.StreamAt == where.StreamAt
 		if o.Encrypted() && o.Length == ref.Length && (begins || where.Stream == 0 && o.Segment > 0) {
 			as := proto.CloneOf(ref)

@@ -74,8 +74,8 @@ type RelinkConfig struct {
 //
 // Shards that have moved to other drives within their placement group keep their chunk: see gather.
 //
-// Relink changes a row only if its data cannot be read or repaired, and the replacement is complete and certainly
-// belongs to the row (see assembly). While the store keeps chunks without references, Relink searches again whenever
+// Relink changes a row only if its data cannot be read or repaired, or is off-site, and the replacement is complete and
+// certainly belongs to the row (see assembly). While the store keeps chunks without references, Relink searches again whenever
 // the drives change and after each start. The end of a search proves nothing about the objects: FindIncomplete checks
 // them.
 //
@@ -358,7 +358,7 @@ func (r *Relink) settle(ctx context.Context, owner storage.Owner, found []*metap
 	// The result must not depend on which group was faster.
 	slices.SortFunc(found, func(a, b *metapb.ChunkRef) int { return cmp.Or(cmp.Compare(a.Pg, b.Pg), bytes.Compare(a.Id, b.Id)) })
 	linked, err := r.replace(ctx, owner, &w, lost, doubtful, found)
-	if err == nil && !linked {
+	if err == nil && !linked && w.Data.Repository() == 0 { // off-site data needs no chunks
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.round.lacks(owner)
@@ -468,7 +468,13 @@ func (r *Relink) locate(ctx context.Context, all []chunk, c *chunk, h *storage.S
 
 // lost returns the chunks in data that certainly have too few remaining shards. The doubtful ones cannot be repaired,
 // or cannot be read without drives that are down. After an error, nothing is known.
+//
+// Off-site data is doubtful too: if it has come home since the backup, the operator may have deleted its bucket. Asking the provider
+// would prove nothing for the next day. If the data moves out again, its chunks become garbage, so they are linked only once.
 func (r *Relink) lost(ctx context.Context, owner storage.Owner, data *metapb.Data) (lost, doubtful []*metapb.ChunkRef, err error) {
+	if data.Repository() != 0 {
+		return nil, data.Offsite, nil
+	}
 	x := examiner{topology: r.cfg.Cluster.Topology(), cluster: r.cfg.Cluster, refers: r.cfg.Meta}
 	for _, ref := range data.GetChunks() {
 		why, err := x.whyIncomplete(ctx, owner, ref)

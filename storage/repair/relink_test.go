@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -11,10 +12,12 @@ import (
 	"cairn/proto/metapb"
 	"cairn/storage"
 	"cairn/storage/base/errs"
+	"cairn/storage/chunkio/compress"
 	"cairn/storage/chunkio/crypt"
 	"cairn/storage/topology"
 	"cairn/test/testkit/bubble"
 	"cairn/test/testkit/seed"
+	"cairn/test/testkit/storagetest"
 )
 
 // TestRelinkPasses checks that with little memory, the passes cover all chunks of every write, and all chunks of a
@@ -110,5 +113,69 @@ func TestRelinkSearchesGroupsAtOnceAndResumes(t *testing.T) {
 				t.Errorf("%s: got %+v after %v, want the search to end after %d s", name, r.Stats(), time.Since(began), c.seconds)
 			}
 		})
+	}
+}
+
+// offsiteRow is a restored store with one version, whose row names off-site data.
+type offsiteRow struct {
+	slowRestore
+	compress.Chunks
+	w      *world
+	linked bool
+}
+
+func (o *offsiteRow) Written(_ context.Context, owner storage.Owner) (WrittenRow, error) {
+	data := &metapb.Data{Offsite: []*metapb.ChunkRef{{Repository: 1, Length: 100}}}
+	return WrittenRow{Row: &metapb.RepairRow{VersionSeq: 1, WriteId: owner.Write[:]}, Data: data, Size: 100}, nil
+}
+
+func (o *offsiteRow) Refers(ctx context.Context, owner storage.Owner, chunk storage.ChunkID) (bool, int64, error) {
+	return o.w.Refers(ctx, owner, chunk)
+}
+
+func (o *offsiteRow) Rewrite(context.Context, *metapb.RewriteDataOp) error {
+	o.linked = true
+	return nil
+}
+
+func (o *offsiteRow) Read(ctx context.Context, dst io.Writer, _ storage.Owner, refs []*metapb.ChunkRef, off, n int64) error {
+	data, err := o.w.ReadAll(ctx, refs)
+	if err == nil {
+		_, err = dst.Write(data[off : off+n])
+	}
+	return err
+}
+
+func TestRelinkReplacesOffsiteDataOnlyWithAnIntactChunkThatStays(t *testing.T) {
+	for name, c := range map[string]struct {
+		size                                 int
+		isGarbage, isYoung, isDamaged, links bool
+	}{
+		"intact":            {size: 100, links: true},
+		"incomplete":        {size: 60},
+		"damaged":           {size: 100, isDamaged: true},
+		"garbage":           {size: 100, isGarbage: true},
+		"after the restore": {size: 100, isYoung: true},
+	} {
+		w, restored := newWorld(1, 1), time.Now()
+		born := restored.Add(-time.Minute)
+		if c.isYoung {
+			born = restored.Add(time.Minute)
+		}
+		if w.putBorn("key", w.AddPG(storage.Scheme{K: 1}, 1), c.size, 0, born); !c.isGarbage {
+			delete(w.rows, "key")
+		}
+		w.Update(func(t *topology.Topology) { t.KeepMS = restored.Add(storage.OrphanAge).UnixMilli() })
+		w.Drive(1).Change(w.Drive(1).Shards()[0].Header.ID, func(s *storagetest.Shard) { s.Corrupt = c.isDamaged })
+		row := &offsiteRow{w: w}
+		bodies, err := compress.New(compress.Config{Chunks: row})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := NewRelink(RelinkConfig{Meta: row, Keys: row, Bodies: bodies, Cluster: w})
+		failed, err := r.advance(t.Context())
+		if stats := r.Stats(); failed != nil || err != nil || row.linked != c.links || stats.Checked != 1 || stats.Unsure > 0 {
+			t.Errorf("%s: linked is %t with %+v, %v and %v, want %t", name, row.linked, stats, failed, err, c.links)
+		}
 	}
 }

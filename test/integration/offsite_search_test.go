@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -152,7 +153,72 @@ func TestRestoredMetadataFindsAnObjectThatWasDeletedAfterItsMoveToATier(t *testi
 	restored.wantFound("cold")
 }
 
-func TestReleaseKeepsDataThatCameHomeFromATierThatHasLostIt(t *testing.T) {
+// losePacks deletes the data in the bucket of the tier.
+func (p *offsiteProvider) losePacks() {
+	packs, err := p.s3.ListObjectsV2(p.t.Context(), &s3.ListObjectsV2Input{Bucket: new("acme-cold"), Prefix: new("data/")})
+	testkit.Must(p.t, err)
+	for _, pack := range packs.Contents {
+		_, err := p.s3.DeleteObject(p.t.Context(), &s3.DeleteObjectInput{Bucket: new("acme-cold"), Key: pack.Key})
+		testkit.Must(p.t, err)
+	}
+}
+
+func TestRestoredMetadataFindsDataThatHasComeHomeSince(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	original.cairn("backup", "stop") // so that the drives have the only copy
+	original.put("sse-c", 70_000, func(in *s3.PutObjectInput) { in.StorageClass = types.StorageClassStandardIa })
+	want := describe(t, original.s3)
+	cloud.fillTier(original)
+	original.awaitNoGarbage()
+	monday := filepath.Join(t.TempDir(), "monday")
+	original.cairn("backup", "metadata", "--output", monday)
+	original.cairn("media", "STANDARD_IA=any", "--yes")
+	wait.Until(t, restorePatience, "the return of the data", func() bool { return !strings.Contains(original.output("status"), "acme-cold") })
+	cloud.losePacks()
+	cloud.denyBucket("acme-")
+	restored := original.restoreMetadata(monday)
+	restored.cairn("salvage", "relink")
+	wantObjects(t, restored.s3, want)
+	restored.cairn("media", "STANDARD_IA=any", "--yes")
+	restored.cairn("confirm", "--yes")
+	wait.Until(t, restorePatience, "the release", func() bool {
+		return !strings.Contains(restored.output("salvage", "release", "--yes"), "still searching")
+	})
+	restored.awaitStatus("healthy", "acme-cold", "salvage release")
+	wantObjects(t, restored.s3, want)
+}
+
+func TestSearchOnTheDrivesLinksNoLocalCopyThatIsGarbage(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	cloud, original := startWithTwoObjects(t)
+	original.cairn("backup", "stop")
+	var hasPack atomic.Bool
+	cloud.deny.Store(new(func(r *http.Request) bool { // the local copy waits for a round
+		if r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/acme-cold/data/") {
+			hasPack.Store(true)
+		}
+		return r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/acme-cold/rounds/") && hasPack.Load()
+	}))
+	cloud.assignTier(original)
+	wait.Until(t, restorePatience, "the move", func() bool {
+		now, err := original.Status(t.Context())
+		return err == nil && now.Redundancy.GarbageQueue > 0
+	})
+	monday := filepath.Join(t.TempDir(), "monday")
+	original.cairn("backup", "metadata", "--output", monday)
+	restored := original.restoreMetadata(monday)
+	wantText(t, restored.cairn("salvage", "relink"), " 0 versions or parts linked")
+	cloud.deny.Store(nil)
+	restored.cairn("confirm", "--yes")
+	cloud.registerAgain(restored)
+	restored.awaitNoGarbage()
+	restored.wantFound("cold")
+}
+
+func TestReleaseKeepsTheDrivesWhileATierLacksData(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
 	cloud, original := startWithTwoObjects(t)
@@ -161,14 +227,7 @@ func TestReleaseKeepsDataThatCameHomeFromATierThatHasLostIt(t *testing.T) {
 	original.awaitNoGarbage()
 	monday := filepath.Join(t.TempDir(), "monday")
 	original.cairn("backup", "metadata", "--output", monday)
-	original.cairn("media", "STANDARD_IA=any", "--yes")
-	wait.Until(t, restorePatience, "the return of the data", func() bool { return !strings.Contains(original.output("status"), "acme-cold") })
-	packs, err := cloud.s3.ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: new("acme-cold"), Prefix: new("data/")})
-	testkit.Must(t, err)
-	for _, pack := range packs.Contents {
-		_, err := cloud.s3.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new("acme-cold"), Key: pack.Key})
-		testkit.Must(t, err)
-	}
+	cloud.losePacks()
 	restored := original.restoreMetadata(monday)
 	var out string
 	wait.Until(t, restorePatience, "the end of the search on the drives", func() bool {
