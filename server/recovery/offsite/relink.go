@@ -3,10 +3,12 @@ package offsite
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/errgroup"
 
 	"cairn/cluster/meta/metarpc"
@@ -16,6 +18,7 @@ import (
 	"cairn/server/recovery/offsite/repository"
 	"cairn/storage"
 	"cairn/storage/base/errs"
+	"cairn/storage/topology"
 )
 
 // linksAtOnce is how many rows a relink checks at the same time.
@@ -33,10 +36,21 @@ type relink struct {
 	skipped      error                      // why the first file that may name data is unreadable
 	linkedBytes  atomic.Int64
 	unfoundBytes *int64 // see State
+	// cursor is nil unless the search is one that can be continued.
+	cursor *SearchCursor
 	// others list the repositories from which data can have moved to this one. A former tier has none, and so takes no data back.
 	others map[repository.ID]func() (repository.Files, error)
 	// wants reports whether a row should take the saved chunks in place of its data.
 	wants func(ctx context.Context, saved *rangestate.DataRow, data *metapb.Data, hasMoved bool) bool
+}
+
+// SearchCursor is how far an unfinished search has come.
+type SearchCursor struct {
+	// Scope is a hash of the era and of the manifests in their order. The search begins again if that has changed.
+	Scope       uint64 `json:"scope"`
+	Pieces      int    `json:"pieces"`                 // that have been searched
+	Skipped     string `json:"skipped,omitempty"`      // why a file among these was unreadable
+	LinkedBytes int64  `json:"linked_bytes,omitempty"` // that State.OnlyBytes does not include yet
 }
 
 func (s *Service) newRelink() *relink {
@@ -57,7 +71,10 @@ func (s *Service) runRelink(ctx context.Context, all []*Attachment, a *Attachmen
 			r.others[other.ID] = sync.OnceValues(func() (repository.Files, error) { return s.intactFiles(ctx, other.ID) })
 		}
 	}
-	err = r.run(ctx, a.ID, was)
+	if was.Cursor != nil {
+		r.linkedBytes.Store(was.Cursor.LinkedBytes)
+	}
+	err = r.run(ctx, a.ID, era, was)
 	if err != nil && ctx.Err() == nil && !a.getsRounds() { // an operator may have deleted the bucket
 		r.skipped, err = err, nil
 	}
@@ -65,7 +82,9 @@ func (s *Service) runRelink(ctx context.Context, all []*Attachment, a *Attachmen
 		now := s.cfg.Now().UTC()
 		if st.RoundFailure = st.RoundFailure.after(err, now); err == nil {
 			st.Relinked, st.UnfoundBytes = era, r.unfoundBytes
-			st.SearchFailure = st.SearchFailure.after(r.skipped, now)
+			st.SearchFailure, st.Cursor = st.SearchFailure.after(r.skipped, now), nil
+		} else if st.Cursor != nil {
+			st.Cursor.LinkedBytes = 0
 		}
 		if bytes := r.linkedBytes.Load(); bytes > 0 {
 			st.OnlyBytes += bytes
@@ -74,7 +93,7 @@ func (s *Service) runRelink(ctx context.Context, all []*Attachment, a *Attachmen
 	}))
 }
 
-func (r *relink) run(ctx context.Context, id repository.ID, st *State) (err error) {
+func (r *relink) run(ctx context.Context, id repository.ID, era topology.Era, st *State) (err error) {
 	if r.repo, err = r.Open(ctx, id); err != nil {
 		return err
 	}
@@ -85,10 +104,9 @@ func (r *relink) run(ctx context.Context, id repository.ID, st *State) (err erro
 	if r.files, err = r.intactFiles(ctx, id); err != nil {
 		return err
 	}
+	listed = slices.DeleteFunc(listed, func(round repository.Round) bool { return !mayHaveMore(round.RoundName, st.Last) })
+	r.resume(st.Cursor, scopeOf(era, listed))
 	for _, round := range slices.Backward(listed) {
-		if !mayHaveMore(round.RoundName, st.Last) {
-			continue
-		}
 		if err := r.linkRound(ctx, round.RoundName); err != nil {
 			return err
 		}
@@ -102,6 +120,38 @@ func (r *relink) run(ctx context.Context, id repository.ID, st *State) (err erro
 		r.unfoundBytes = new(result.Manifest.Totals.UnfoundBytes)
 	}
 	return err
+}
+
+func scopeOf(era topology.Era, rounds repository.Rounds) uint64 {
+	text := fmt.Appendln(nil, era)
+	for _, round := range rounds {
+		text = fmt.Appendln(text, round.RoundName)
+	}
+	return xxhash.Sum64(text)
+}
+
+// resume continues at a saved cursor, which may be nil, if that has the same scope. The manifests before it are read again, which
+// tells the searched pieces. If one is readable only now or was so only then, the count is wrong, but the search also ends in doubt.
+func (r *relink) resume(saved *SearchCursor, scope uint64) {
+	r.cursor = &SearchCursor{Scope: scope}
+	if saved == nil || saved.Scope != scope {
+		return
+	}
+	if r.cursor.Pieces = saved.Pieces; saved.Skipped != "" {
+		r.skipped = errors.New(saved.Skipped)
+	}
+}
+
+// saveCursor records that the pieces in r.searched are finished.
+func (r *relink) saveCursor(ctx context.Context) error {
+	if r.cursor == nil {
+		return nil
+	}
+	r.cursor.Pieces, r.cursor.LinkedBytes = len(r.searched), r.linkedBytes.Load()
+	if r.skipped != nil {
+		r.cursor.Skipped = errs.Message(r.skipped)
+	}
+	return r.update(ctx, r.repo.Key.ID, func(st *State) { st.Cursor = r.cursor })
 }
 
 // mayHaveMore reports whether a manifest can name data that the rows lack. After a recovery, they can be older than last,
@@ -126,7 +176,13 @@ func (r *relink) linkRound(ctx context.Context, name repository.RoundName) error
 			continue
 		}
 		r.searched[piece.ID] = true
+		if r.cursor != nil && len(r.searched) <= r.cursor.Pieces {
+			continue
+		}
 		if err := r.linkPiece(ctx, piece); err != nil {
+			return err
+		}
+		if err := r.saveCursor(ctx); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,10 @@ package offsite_test
 
 import (
 	"bytes"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -12,6 +16,7 @@ import (
 	"cairn/server/config"
 	"cairn/server/core"
 	"cairn/server/recovery/backup"
+	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/recovery/offsite/restore"
 	"cairn/storage"
@@ -83,5 +88,70 @@ func TestPartListComesHomeWithoutItsParts(t *testing.T) {
 			f.t.Fatal("the backup has no part list")
 		}
 		wait.Until(f.t, 10*time.Minute, "the part list on the drives", func() bool { return len(f.packsIn(f.repo.Key.ID)) == 0 })
+	})
+}
+
+// restoreWithoutLocalData restores the store from a tier. The backup has a further round for each key.
+func (f *fixture) restoreWithoutLocalData(keys []string, before func()) {
+	f.t.Helper()
+	for _, key := range keys {
+		f.put(key, 5000)
+		f.round()
+	}
+	f.putCold("cold")
+	cold := f.assign("cold")
+	cold.until("the data", hasData)
+	before()
+	f.restoreFrom(cold.Location)
+}
+
+func (f *fixture) awaitSearch() offsite.Search {
+	f.t.Helper()
+	var search offsite.Search
+	wait.Until(f.t, time.Hour, "the end of the search", func() bool {
+		var err error
+		search, err = f.Offsite.Search(f.t.Context())
+		return err == nil && len(search.Pending) == 0
+	})
+	return search
+}
+
+func TestSearchContinuesAfterARestartAndKeepsItsDoubt(t *testing.T) {
+	testtier.Integration(t)
+	withBackup(t, func(f *fixture) {
+		var mu sync.Mutex
+		var read []string // the pieces of the backup
+		stalled := make(chan struct{})
+		f.restoreWithoutLocalData([]string{"a", "b", "c", "d"}, func() {
+			f.provider.reject(func(r *http.Request) int {
+				if r.Method != http.MethodGet || !strings.HasPrefix(r.URL.Path, "/backup/rows/") {
+					return 0
+				}
+				mu.Lock()
+				read = append(read, r.URL.Path)
+				n := len(read)
+				mu.Unlock()
+				switch n {
+				case 1:
+					f.flip(strings.TrimPrefix(r.URL.Path, "/backup/"), 50)
+				case 3:
+					close(stalled)
+					<-r.Context().Done()
+				}
+				return 0
+			})
+		})
+		<-stalled
+		f.must(f.Close())
+		f.open()
+		search := f.awaitSearch()
+		mu.Lock()
+		defer mu.Unlock()
+		if len(read) < 4 || slices.Contains(read[2:], read[0]) || slices.Contains(read[2:], read[1]) || read[3] != read[2] {
+			f.t.Errorf("the search has read %q, want only the third piece twice", read)
+		}
+		if st := f.state(); !strings.Contains(search.Skipped, read[0]) || st.OnlyBytes != 3*5000 || st.Cursor != nil {
+			f.t.Errorf("the search is %+v with %+v, want three objects, and a doubt because of the first piece", search, st)
+		}
 	})
 }

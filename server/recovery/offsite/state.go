@@ -53,6 +53,8 @@ type State struct {
 	Needs []repository.Location `json:"needs_at,omitempty"`
 	// Relinked is the era in which the rounds of other histories were last searched for data that the rows lack.
 	Relinked topology.Era `json:"relinked,omitempty"`
+	// Cursor is nil unless that search is unfinished.
+	Cursor *SearchCursor `json:"cursor,omitempty" since:"9"`
 	// SearchFailure is why that search has skipped a file, or a repository that gets no rounds; nil: it was complete.
 	SearchFailure *Failure `json:"search_failure,omitempty"`
 	// UnfoundBytes is Totals.UnfoundBytes of the whole store, at the end of that search or later; nil: it was not counted.
