@@ -25,6 +25,7 @@ const (
 	backupKind     = "backup"
 	tierKind       = "tier"
 	leaseKind      = "lease"
+	holdKind       = "hold"
 	checkpointKind = "checkpoint"
 	forgottenKind  = "forgotten"
 )
@@ -67,6 +68,8 @@ func (f cloudFile) manifest() (m manifest, ok bool) {
 
 func (m manifest) isRound() bool { return m.kind == backupKind || m.kind == tierKind }
 
+func (m manifest) onlyKeepsPacks() bool { return m.kind == leaseKind || m.kind == holdKind }
+
 // label is the name by which an operator chooses a round.
 func (m manifest) label() string { return fmt.Sprintf("%s-%d", m.writer, m.number) }
 
@@ -74,9 +77,9 @@ func (m manifest) succeeds(earlier manifest) bool {
 	if m.writer != earlier.writer || m.number <= earlier.number {
 		return false
 	}
-	byAnyRound := earlier.kind == tierKind || earlier.kind == checkpointKind
+	byAnyRound := earlier.kind == tierKind || earlier.kind == checkpointKind || earlier.kind == holdKind
 	succeedsAsRound := byAnyRound && m.isRound()
-	succeedsByKind := m.kind == earlier.kind && m.kind != leaseKind
+	succeedsByKind := m.kind == earlier.kind && !m.onlyKeepsPacks()
 	return m.kind == forgottenKind || succeedsByKind || succeedsAsRound
 }
 

@@ -337,7 +337,7 @@ func (c *offsiteCall) passDays(days int) {
 
 // checkLeftBuckets requires that a store has written manifests only to the buckets that it uses, after a serial number.
 func (c *offsiteCall) checkLeftBuckets(s *offsiteStore, after int) {
-	isNew := func(m manifest) bool { return m.by == s && m.serial > after && m.kind != leaseKind } // a lease has no keys
+	isNew := func(m manifest) bool { return m.by == s && m.serial > after && !m.onlyKeepsPacks() } // which has no keys
 	for _, bucket := range []string{backupBucket, tierBucket} {
 		if bucket == s.backupTo || bucket == s.tierTo || !slices.Contains(s.opened, bucket) {
 			continue

@@ -27,7 +27,7 @@ func (s *Service) DescribeWaiting(ctx context.Context) (lines []string, err erro
 		if err != nil {
 			return nil, err
 		}
-		if st.needsLease() && st.Last.Totals.TierBytes > 0 {
+		if st.needsLease() && st.Last != nil && st.Last.Totals.TierBytes > 0 {
 			lines = append(lines, fmt.Sprintf("The data of tiers is read from the backup. After the confirmation, cairn uses the tiers again, "+
 				"and downloads from the backup what they lack, which is up to %s.", status.Bytes(st.Last.Totals.TierBytes)))
 		}

@@ -7,7 +7,8 @@
 //	offsite/state/ID       State: what the rounds have done. It changes often, so it is a quiet row
 //
 // A repository stays attached forever, because the rows of a restored backup may name it. Without the backup or a class, it
-// gets no more writes or deletes, and once the store has no data there, only the search after a restore reads it.
+// gets no more deletes, and no writes but the leases and holds of a restored store. Once the store has no data there, only the
+// search after a restore reads it.
 package offsite
 
 import (
@@ -76,7 +77,8 @@ type activity struct {
 	readOK  bool                // a later read has succeeded
 	damaged []repository.FileID // that reads have found
 
-	leaseDue time.Time // zero: at once
+	leaseDue  time.Time // zero: at once
+	leaseNeed leaseNeed // at the last turn
 }
 
 // New returns a Service. Run writes its rounds.

@@ -47,6 +47,11 @@ func (f *fixture) open() {
 	f.t.Helper()
 	f.Core = harness.MustOpen(f.t, f.options)
 	f.bucket.Core = f.Core
+	if f.repo != nil { // it reaches the provider through the store
+		var err error
+		f.repo, err = f.Offsite.Open(f.t.Context(), f.repo.Key.ID)
+		f.must(err)
+	}
 }
 
 // packsIn returns the packs of a repository that the store's rows name.
@@ -154,4 +159,62 @@ func TestSearchContinuesAfterARestartAndKeepsItsDoubt(t *testing.T) {
 			f.t.Errorf("the search is %+v with %+v, want three objects, and a doubt because of the first piece", search, st)
 		}
 	})
+}
+
+func TestOnlyAConfirmedStoreKeepsItsDataInAFormerBackupForever(t *testing.T) {
+	testtier.Integration(t)
+	for name, confirms := range map[string]bool{"rehearsal": false, "confirmed": true} {
+		t.Run(name, func(t *testing.T) {
+			withBackup(t, func(f *fixture) {
+				f.restoreWithoutLocalData([]string{"key"}, func() {
+					f.must(f.Offsite.StopBackup(f.t.Context()))
+					f.countReads("/backup/data/", http.StatusForbidden) // the data cannot come home
+				})
+				f.awaitSearch()
+				f.wantManifests(repository.Lease, 1)
+				holds := 0
+				if confirms {
+					plan, err := f.Failover.PlanHold(f.t.Context())
+					f.must(err)
+					f.must(f.Failover.ConfirmHold(f.t.Context(), plan.Token))
+					holds = 1
+				}
+				f.wantManifests(repository.Hold, holds)
+				f.skip(day)
+				f.wantManifests(repository.Hold, holds)
+				if kept := f.isKeptWithoutItsRounds(); kept != confirms {
+					f.t.Errorf("a pruning after a year keeps the data: %t, want %t", kept, confirms)
+				}
+			})
+		})
+	}
+}
+
+// wantManifests gives the store a minute to write the manifests of a kind in the backup.
+func (f *fixture) wantManifests(kind repository.Kind, want int) {
+	f.t.Helper()
+	time.Sleep(time.Minute)
+	listed, err := f.repo.Rounds(f.t.Context())
+	f.must(err)
+	if listed = slices.DeleteFunc(listed, func(r repository.Round) bool { return r.Kind != kind }); len(listed) != want {
+		f.t.Errorf("the manifests of the kind %s are %v, want %d", kind, listed, want)
+	}
+}
+
+// isKeptWithoutItsRounds reports whether the store's pack in the backup is still needed a year after its rounds are gone.
+func (f *fixture) isKeptWithoutItsRounds() bool {
+	f.t.Helper()
+	listed, err := f.repo.Rounds(f.t.Context())
+	f.must(err)
+	for _, round := range listed.Restorable() {
+		f.provider.remove("rounds/" + round.String())
+	}
+	unused, err := f.repo.FindUnused(f.t.Context(), time.Now().Add(365*day))
+	f.must(err)
+	packs := f.packsIn(f.repo.Key.ID)
+	if len(packs) != 1 {
+		f.t.Fatalf("the rows name the packs %v, want one", packs)
+	}
+	_, isUnused := unused.Files.Packs.Get(packs[0])
+	return !isUnused
 }

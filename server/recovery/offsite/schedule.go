@@ -64,7 +64,7 @@ func (s *Service) Run(ctx context.Context) {
 // workFor returns what is due in a repository, or nil.
 func (s *Service) workFor(ctx context.Context, a *Attachment, st *State) func(context.Context, []*Attachment, *Attachment) error {
 	switch now := s.cfg.Now(); {
-	case st.needsLease() && s.takeLeaseTurn(a.ID):
+	case st.needsLease() && s.takeLeaseTurn(a.ID, leaseNeed{s.cfg.Confirmed(ctx) == nil, st.OnlyBytes}):
 		return s.renewLease
 	case st.RoundFailure.pauses(now):
 		return nil

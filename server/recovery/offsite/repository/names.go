@@ -83,11 +83,11 @@ const (
 	Tier       Kind = "tier"       // all rows, without the local data
 	Checkpoint Kind = "checkpoint" // the finished pieces and uploads of an unfinished round
 	Lease      Kind = "lease"      // the packs that a restored store needs; it expires without a successor
+	Hold       Kind = "hold"       // the same for a confirmed store; it stays until the writer has a round
 	Forgotten  Kind = "forgotten"  // an operator has said that the writer is gone
 
-	// Only releases with formats 7 and 8 name packs in these:
-	Pin  Kind = "pin"  // the packs that a backup in another repository names
-	Hold Kind = "hold" // like Lease, but it stays until the writer has a round
+	// Pin has the packs that a backup in another repository names. Only releases with formats 7 and 8 name packs in it.
+	Pin Kind = "pin"
 )
 
 // Restorable reports whether manifests of this kind are complete rounds.
