@@ -15,8 +15,8 @@ import (
 func (c *Core) makeOffsite() {
 	c.Offsite = offsite.New(offsite.Config{
 		Meta: c.Meta, Rows: roundRows{c.exporter()}, Chunks: c.Chunks, Sites: c.repositorySites(), Key: c.Identities.IdentityKey,
-		Secrets: c.offsiteSecrets,
-		Leads:   c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire, Busy: c.hasBusyClients,
+		Secrets: c.offsiteSecrets, KeyDeletions: c.Keys.Deletions,
+		Leads: c.Groups.LeadsSystem, Confirmed: c.Failover.MayExpire, Busy: c.hasBusyClients,
 		Packs: int(c.Memory.Packs), Software: c.env.Version, Now: c.env.Now, Logger: c.env.Logger,
 	})
 	c.Offsite.Reader.Wide = c.WideGCM

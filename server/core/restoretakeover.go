@@ -7,12 +7,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"cairn/proto/metapb"
 	"cairn/server/config"
 	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/replication/site"
+	"cairn/server/status"
 	"cairn/storage/base/errs"
 	"cairn/storage/drive/vfsx"
 )
@@ -23,6 +25,9 @@ const restoredAccountsName = "restored-accounts.yaml"
 // takeOver is the last step of RestoreStore.
 func (r *storeRestore) takeOver(ctx context.Context, c *Core) error {
 	if err := r.resealKeys(ctx, c); err != nil {
+		return err
+	}
+	if err := r.keepKMSKeys(ctx, c); err != nil {
 		return err
 	}
 	// The drives are new, so they have no data that the rows could lack.
@@ -103,6 +108,37 @@ func (r *storeRestore) resealKeys(ctx context.Context, c *Core) error {
 		return err
 	}
 	return c.Keys.RotateSeal(ctx)
+}
+
+// keepKMSKeys keeps the objects within reach whose key an intruder may have disabled, or scheduled for deletion. The date of that has
+// often passed, so the confirmation would delete the key. The deletion stays scheduled, because it may be an erasure.
+func (r *storeRestore) keepKMSKeys(ctx context.Context, c *Core) error {
+	const namedMax = 10
+	if r.options.Drill { // it accepts no command that enables a key
+		enabled, err := c.Keys.EnableAll(ctx)
+		if enabled > 0 {
+			r.note("The drill uses %s that the original had disabled, or scheduled for deletion.", status.Plural(enabled, "KMS key"))
+		}
+		return err
+	}
+	pending, err := c.Keys.PendingKeys(ctx)
+	if err != nil {
+		return err
+	}
+	for i, key := range pending {
+		at, err := c.Keys.PostponeDeletion(ctx, key.ID)
+		if err != nil {
+			return err
+		}
+		if i < namedMax {
+			r.note("KMS key %s is scheduled for deletion, now on %s. To read its objects, run 'cairn keys cancel-deletion %[1]s' "+
+				"and 'cairn keys enable %[1]s' after the start.", key.ID, at.UTC().Format(time.DateOnly))
+		}
+	}
+	if len(pending) > namedMax {
+		r.note("The same applies to %s: 'cairn keys list' shows all.", status.Plural(len(pending)-namedMax, "further key"))
+	}
+	return nil
 }
 
 // registerSource makes the store reach the repository in the way that has just worked. So it does with the other repositories

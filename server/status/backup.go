@@ -56,6 +56,14 @@ type BackupChange struct {
 	What []string  `json:"what"` // each can follow "the backup", such as "was stopped"
 }
 
+// Add adds what happened at a time. At is that of the latest change.
+func (c *BackupChange) Add(at time.Time, what ...string) {
+	c.What = append(c.What, what...)
+	if at.After(c.At) {
+		c.At = at
+	}
+}
+
 // ProviderPolicy is what the settings at a provider mean for a bucket.
 type ProviderPolicy struct {
 	Expiry   string `json:"expiry,omitempty"`   // the provider's announcement that a rule will delete current files
@@ -116,6 +124,7 @@ type Round struct {
 	Absent        int64  `json:"absent,omitempty"`     // versions and parts whose data was unreadable
 	Uncopied      int64  `json:"uncopied,omitempty"`   // those of them whose data is in another bucket
 	Importing     int64  `json:"importing,omitempty"`  // versions whose data an import had not copied yet
+	Keyless       int64  `json:"keyless,omitempty"`    // versions whose KMS key was deleted
 	LostPacks     int64  `json:"lost_packs,omitempty"` // files that a provider has lost or damaged
 	Unreadable    string `json:"unreadable,omitempty"` // why the round cannot be opened
 	// Unchecked are the other buckets with data of the round, if one could not be listed, or has moved to a copy.
@@ -156,16 +165,19 @@ func (r *Round) Describe() string {
 	return state
 }
 
-// Gaps returns Lacks, and the data that is left out on purpose.
+// Gaps returns Lacks, and the data that is left out or erased on purpose.
 func (r *Round) Gaps() string {
-	if len(r.Without) == 0 {
-		return r.Lacks()
-	}
-	leftOut := fmt.Sprintf("the data of %s, which is left out", strings.Join(r.Without, " and "))
+	var gaps []string
 	if lacks := r.Lacks(); lacks != "" {
-		return lacks + ", and " + leftOut
+		gaps = append(gaps, lacks)
 	}
-	return leftOut
+	if r.Keyless > 0 {
+		gaps = append(gaps, "the deleted KMS key of "+Plural(int(r.Keyless), "object"))
+	}
+	if len(r.Without) > 0 {
+		gaps = append(gaps, fmt.Sprintf("the data of %s, which is left out", strings.Join(r.Without, " and ")))
+	}
+	return strings.Join(gaps, ", and ")
 }
 
 // Lacks returns the data that the round should have, but that its restore would not give back, or "".

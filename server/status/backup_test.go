@@ -18,6 +18,7 @@ func TestRoundIsCompleteOnlyIfItLacksNothing(t *testing.T) {
 		"needs data in a/b, which could not be checked":             func(r *Round) { r.Unchecked = []string{"a/b"} },
 		"lacks the data of 2 objects that could not be read":        func(r *Round) { r.Absent = 2 },
 		"lacks the data of 1 object that the import has not copied": func(r *Round) { r.Importing = 1 },
+		"lacks the deleted KMS key of 2 objects":                    func(r *Round) { r.Keyless = 2 },
 		"lacks 1 data file that the provider has lost":              func(r *Round) { r.LostPacks = 1 },
 		"lacks the data of GLACIER, which is left out":              func(r *Round) { r.Without = []string{"GLACIER"} },
 

@@ -38,6 +38,8 @@ import (
 const (
 	restorePatience = 2 * time.Minute
 	anyPort         = "127.0.0.1:0"
+
+	offsitePassphrase = "correct horse battery staple of this backup"
 )
 
 // offsiteStore is a running server.
@@ -126,7 +128,7 @@ type offsiteProvider struct {
 func newProvider(t *testing.T) *offsiteProvider {
 	p := &offsiteProvider{
 		offsiteStore: startOffsiteStore(t, offsiteConfig(t.TempDir())),
-		passphrase:   "@" + file(t, "correct horse battery staple of this backup"),
+		passphrase:   "@" + file(t, offsitePassphrase),
 	}
 	p.secretFile = file(t, p.root.SecretKey)
 	p.endpoint = p.newEndpoint()

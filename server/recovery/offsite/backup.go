@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"cairn/s3api/kms"
 	"cairn/s3api/objects/rows"
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/status"
@@ -95,14 +96,11 @@ func (a *Attachment) setBackup(next *Schedule, now time.Time) {
 }
 
 // describeChange returns how the backup into a repository was recently weakened, or nil.
-func (a *Attachment) describeChange(all []*Attachment, st *State, now time.Time) *status.BackupChange {
+func (a *Attachment) describeChange(all []*Attachment, st *State, deletions []kms.Deletion, now time.Time) *status.BackupChange {
 	var change status.BackupChange
 	add := func(at time.Time, what ...string) {
-		if len(what) == 0 || !isRecent(at, now) {
-			return
-		}
-		if change.What = append(change.What, what...); at.After(change.At) {
-			change.At = at
+		if len(what) > 0 && isRecent(at, now) {
+			change.Add(at, what...)
 		}
 	}
 	switch other := BackupOf(all); {
@@ -115,6 +113,9 @@ func (a *Attachment) describeChange(all []*Attachment, st *State, now time.Time)
 	add(st.Redirected, "has got another endpoint or place")
 	if hasBackups := a.Backup != nil || a.Stopped != nil; hasBackups && len(a.EarlierKeyFiles) > 0 {
 		add(a.PassphraseSet, "has got another passphrase")
+	}
+	if a.Backup != nil {
+		addKeyDeletions(&change, a.Backup, deletions, now)
 	}
 	if len(change.What) == 0 {
 		return nil

@@ -110,8 +110,8 @@ func (s *largeStore) round() {
 	service := offsite.New(offsite.Config{
 		Meta: s.Meta, Rows: s, Chunks: s.Chunks, Sites: s.Sites, Key: s.Identities.IdentityKey, Leads: s.Groups.LeadsSystem,
 		Secrets: func(context.Context) (json.RawMessage, error) { return nil, nil }, Confirmed: s.Failover.MayExpire,
-		Busy: func() bool { return false },
-		Now:  func() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) }, Logger: slog.New(slog.DiscardHandler),
+		Busy: func() bool { return false }, KeyDeletions: s.Keys.Deletions,
+		Now: func() time.Time { return time.Now().Add(time.Duration(s.ahead.Load())) }, Logger: slog.New(slog.DiscardHandler),
 	})
 	ctx, stop := context.WithCancel(s.t.Context())
 	var running sync.WaitGroup

@@ -21,6 +21,7 @@ import (
 
 	"cairn/cluster/meta/metaclient"
 	"cairn/proto/metapb"
+	"cairn/s3api/kms"
 	"cairn/server/recovery/offsite/repository"
 	"cairn/server/recovery/offsite/snapshot"
 	"cairn/server/replication/site"
@@ -46,7 +47,9 @@ type Config struct {
 	Key    func(context.Context) (seal.Key, error) // seals the keys of repositories
 	// Secrets returns Manifest.Secrets.
 	Secrets func(context.Context) (json.RawMessage, error)
-	Leads   func() bool // this node leads the system group
+	// KeyDeletions is kms.Service.Deletions.
+	KeyDeletions func(context.Context) ([]kms.Deletion, error)
+	Leads        func() bool // this node leads the system group
 	// Confirmed returns an error while a recovery or restore waits for an operator. No round begins then, and nothing is pruned.
 	Confirmed func(context.Context) error
 	// Busy reports whether clients keep this node busy, so that a round should pause.

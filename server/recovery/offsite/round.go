@@ -132,6 +132,9 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if err != nil {
 		return nil, err
 	}
+	if job.Keys, err = r.endangeredKeys(ctx); err != nil {
+		return nil, err
+	}
 	result, err := job.Run(repository.WithCache(ctx, 1))
 	if err != nil {
 		return nil, err
@@ -145,6 +148,9 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	}()
 	// The keys come after the rows that they seal, and include the former ones.
 	if m.Secrets, err = r.cfg.Secrets(ctx); err != nil {
+		return nil, err
+	}
+	if err := r.countKeyless(ctx, &m.Totals, result.KeyUses); err != nil {
 		return nil, err
 	}
 	if r.kind == repository.Backup {

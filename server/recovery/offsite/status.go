@@ -33,6 +33,10 @@ func (s *Service) eachRelevant(
 	if err != nil {
 		return nil, err
 	}
+	deletions, err := s.cfg.KeyDeletions(ctx)
+	if err != nil {
+		return nil, err
+	}
 	limits, hasSite := map[string]int64{}, map[string]bool{}
 	for _, at := range sites {
 		limits[at.Name], hasSite[at.Name] = at.BytesPerSecond, true
@@ -57,7 +61,7 @@ func (s *Service) eachRelevant(
 		st := states[a.ID]
 		b := s.describe(a, st)
 		b.InUse, b.Held, b.BytesPerSecond = InUse(all, a, st), held, limits[a.Location.Site]
-		b.Change = a.describeChange(all, st, s.cfg.Now())
+		b.Change = a.describeChange(all, st, deletions, s.cfg.Now())
 		if !a.getsRounds() {
 			b.NeededBy = neededBy[b.Location]
 		}
@@ -108,7 +112,7 @@ func (s *Service) describe(a *Attachment, st *State) status.OffsiteBucket {
 func describeRound(s *Summary) status.Round {
 	r := status.Round{
 		Name: s.Name.Label(), Kind: string(s.Name.Kind), Began: s.Began, Ended: s.Ended, Versions: s.Totals.Versions, Bytes: s.Totals.Bytes,
-		UploadedBytes: s.UploadedBytes, Importing: s.Totals.Importing, LostPacks: s.Totals.LostPacks,
+		UploadedBytes: s.UploadedBytes, Importing: s.Totals.Importing, LostPacks: s.Totals.LostPacks, Keyless: s.Totals.Keyless,
 	}
 	if s.Name.Kind == repository.Backup { // other rounds omit data on purpose
 		r.Absent, r.Uncopied, r.Without = s.Totals.Absent, s.Totals.Uncopied, classNames(s.Without)

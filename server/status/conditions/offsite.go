@@ -12,7 +12,7 @@ import (
 const readFailureLasts = time.Hour
 
 const unintendedChange = "If nobody has intended that, a key has leaked: see docs/failures/leaked-key.md. " +
-	"Earlier rounds keep their retention. This ends seven days after the change, or when the former schedule is back"
+	"Earlier rounds keep their retention. This ends seven days after the change takes effect, or when the former schedule or key is back"
 
 // offsiteConditions returns the conditions of the backup, and of other buckets elsewhere.
 func offsiteConditions() []Row {
@@ -66,7 +66,7 @@ func offsiteConditions() []Row {
 	}, {
 		Name: "backup-changed", Severity: status.Warning,
 		When: "in the last seven days, the backup was stopped, or has got another bucket, endpoint or passphrase, " +
-			"a shorter retention, an interval of over a day, or a class to leave out",
+			"a shorter retention, an interval of over a day, or a class to leave out; or a KMS key was deleted, or is about to be",
 		Title: "The backup to %s protects less than before",
 		Do:    unintendedChange,
 		find:  ofBackups(backupChanged),

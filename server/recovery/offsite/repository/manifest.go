@@ -90,7 +90,9 @@ type Totals struct {
 	LeftOut int64 `json:"left_out,omitempty" since:"9"`
 	// Uncopied are those of Absent whose data it still names, in another repository that did not supply it.
 	Uncopied int64 `json:"uncopied,omitempty" since:"9"`
-	// LackingBytes is the part of Bytes that is absent, importing or left out.
+	// Keyless are the versions whose KMS key was deleted. Only the manifest of a backup counts them.
+	Keyless int64 `json:"keyless,omitempty" since:"9"`
+	// LackingBytes is the part of Bytes that is absent, importing, left out or keyless.
 	LackingBytes int64 `json:"lacking_bytes,omitempty" since:"9"`
 	// LostPacks are missing or damaged at a provider, and the store has no other copy. Only a manifest counts them.
 	LostPacks int64 `json:"lost_packs,omitempty"`
@@ -109,6 +111,7 @@ func (t *Totals) Add(o Totals) {
 	t.TierBytes += o.TierBytes
 	t.TierFootprint += o.TierFootprint
 	t.LeftOut += o.LeftOut
+	t.Keyless += o.Keyless
 	t.LackingBytes += o.LackingBytes
 	t.Uncopied += o.Uncopied
 	t.LostPacks += o.LostPacks

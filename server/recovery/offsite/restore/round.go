@@ -151,6 +151,10 @@ func (r *Round) noteGaps(files repository.Files) {
 	case r.Totals.Absent > r.Totals.Uncopied:
 		r.note("The round lacks the data of %s, which the original could not read.", absent)
 	}
+	if r.Totals.Keyless > 0 {
+		r.note("The round lacks the KMS key of %s, because that was deleted. An earlier round may have it: --list shows the rounds.",
+			status.Plural(int(r.Totals.Keyless), "object"))
+	}
 	if r.Totals.LostPacks > 0 {
 		r.note("When the round was written, providers had lost %s with data of the store.", status.Plural(int(r.Totals.LostPacks), "file"))
 	}

@@ -34,6 +34,7 @@ type attempt struct {
 	kind     byte   // the first byte of their keys
 	pieces   []*repository.Piece
 	released storage.Seq // see Result
+	keyUses  KeyUses
 
 	sharedMu sync.Mutex
 	shared   *sharedPack // takes further data; may be nil
@@ -44,7 +45,7 @@ type attempt struct {
 }
 
 func newAttempt(ctx context.Context, r *run) *attempt {
-	a := &attempt{run: r}
+	a := &attempt{run: r, keyUses: KeyUses{}}
 	a.group, a.ctx = errgroup.WithContext(ctx)
 	a.group.SetLimit(piecesAtOnce)
 	return a
@@ -70,6 +71,7 @@ func (a *attempt) add(key, value []byte) {
 		}
 		return
 	}
+	a.countKey(key, value)
 	if key[0] != a.kind { // so that the pieces of different ranges never overlap
 		a.endPiece()
 	}

@@ -39,7 +39,7 @@ type Rows interface {
 	BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error)
 }
 
-// Job is one round. Tiers, LeftOut, Base, Draft, Damaged and Ailing are optional, and in a dry run Rereads and Checkpoint too.
+// Job is one round. Tiers, LeftOut, Keys, Base, Draft, Damaged and Ailing are optional, and in a dry run Rereads and Checkpoint too.
 type Job struct {
 	Rows       Rows
 	Repository *repository.Repository
@@ -49,6 +49,7 @@ type Job struct {
 	Copies  bool
 	Tiers   []repository.ID // the repositories that have a class
 	LeftOut []repository.ID // those whose data is only named even so, in ascending order
+	Keys    map[string]bool // the IDs of the KMS keys for Result.KeyUses
 	DryRun  bool            // nothing is written, and the result only says which packs the rows name
 	Now     func() time.Time
 
@@ -71,6 +72,7 @@ type Result struct {
 	Manifest *repository.Manifest // without its name and secrets
 	// Released has for each range the last garbage row whose data had moved to the repository. The rows name that data.
 	Released map[topology.GroupID]storage.Seq
+	KeyUses  KeyUses
 	// SaveProgress tries to write a checkpoint, for a round that cannot be completed.
 	SaveProgress func(context.Context)
 }
@@ -84,7 +86,8 @@ type run struct {
 	base     layer
 	cache    pieceCache
 	released map[topology.GroupID]storage.Seq
-	unshared atomic.Bool // the pieces of this group share no packs, because some of its data is unreadable
+	keyUses  map[uint64]KeyUses // by group
+	unshared atomic.Bool        // the pieces of this group share no packs, because some of its data is unreadable
 
 	mu           sync.Mutex
 	draft        layer               // from earlier attempts
@@ -108,13 +111,13 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	if err != nil {
 		r.saveProgress(ctx)
 	}
-	return Result{Manifest: m, Released: r.released, SaveProgress: r.saveProgress}, err
+	return Result{Manifest: m, Released: r.released, KeyUses: r.keyUsesOf(m), SaveProgress: r.saveProgress}, err
 }
 
 // pass reads all ranges in the order of their keys, and then the system group, like backup.Write.
 func (r *run) pass(ctx context.Context) (*repository.Manifest, error) {
 	m := &repository.Manifest{Began: r.Now().UTC()}
-	r.released = map[topology.GroupID]storage.Seq{}
+	r.released, r.keyUses = map[topology.GroupID]storage.Seq{}, map[uint64]KeyUses{}
 	for next, merges := (&backup.Pos{}), 0; ; {
 		g, err := r.group(ctx, m, next)
 		last := len(m.Groups) - 1
@@ -162,6 +165,7 @@ func (r *run) group(ctx context.Context, m *repository.Manifest, start *backup.P
 			if a.released != 0 {
 				r.released[topology.GroupID(answer.Group)] = a.released
 			}
+			r.keyUses[answer.Group] = a.keyUses
 			return repository.Group{Answer: answer, Pieces: pieces}, nil
 		case readErr != nil && !a.uploaded.Load(): // another node ends its snapshot whenever the uploads keep it waiting
 			failures++
