@@ -502,7 +502,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The backup to {{ $labels.subject }} protects less than before"
-          action: "If nobody has intended that, a key has leaked: see docs/failures/leaked-key.md. Earlier rounds keep their retention. This ends seven days after the change takes effect, or when the former schedule or key is back"
+          action: "If this change was not intended, an access key may have leaked: see docs/failures/leaked-key.md. Earlier rounds keep their retention. This ends seven days after the change takes effect, or when the former schedule or key is back"
       - alert: CairnBackupShrunk
         expr: max by (job, subject) (cairn_condition{condition="backup-shrunk"}) > 0
         labels: {severity: warning}

@@ -1,6 +1,7 @@
 package offsite
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -77,6 +78,9 @@ func (c Schedule) weakenings(next *Schedule) (all []string) {
 func (a *Attachment) setBackup(next *Schedule, now time.Time) {
 	before := a.Backup
 	if next != nil {
+		if before == nil && a.wasJustWeakened(now) { // a start with less than before the stop is a further change
+			before = &a.Former.Schedule
+		}
 		a.Stopped = nil
 	} else if before != nil {
 		a.Stopped = before
@@ -86,13 +90,27 @@ func (a *Attachment) setBackup(next *Schedule, now time.Time) {
 		return
 	}
 	strongest := *before
-	if a.Former != nil && isRecent(a.Former.Changed, now) {
+	if a.wasJustWeakened(now) {
 		former := a.Former.Schedule
 		strongest.Every, strongest.KeepDays = min(before.Every, former.Every), max(before.KeepDays, former.KeepDays)
 		isCopied := func(class storage.StorageClass) bool { return !slices.Contains(former.Without, class) }
 		strongest.Without = slices.DeleteFunc(slices.Clone(before.Without), isCopied)
 	}
 	a.Former = &FormerBackup{Schedule: strongest, Changed: now}
+}
+
+func (a *Attachment) wasJustWeakened(now time.Time) bool {
+	return a.Former != nil && isRecent(a.Former.Changed, now)
+}
+
+// hasInterrupted reports whether the backup has come here from another repository, and has returned there.
+func (a *Attachment) hasInterrupted(other *Attachment) bool {
+	interrupted := cmp.Or(other.Backup, other.Stopped)
+	if a.Stopped == nil || a.Former == nil || interrupted == nil || other.Former == nil {
+		return false
+	}
+	hasReturned := other.Backup != nil || other.Former.Changed.After(a.Former.Changed)
+	return hasReturned && interrupted.Since.Before(a.Stopped.Since)
 }
 
 // describeChange returns how the backup into a repository was recently weakened, or nil.
@@ -104,11 +122,17 @@ func (a *Attachment) describeChange(all []*Attachment, st *State, deletions []km
 		}
 	}
 	switch other := BackupOf(all); {
-	case a.Former == nil:
+	case !a.wasJustWeakened(now):
+	case slices.ContainsFunc(all, a.hasInterrupted): // the interrupted backup reports that
 	case other != nil && other != a:
-		add(a.Former.Changed, "was replaced by one to "+other.Location.String())
+		change.Add(later(a.Former.Changed, other.Backup.Since), "was replaced by one to "+other.Location.String())
 	default:
 		add(a.Former.Changed, a.Former.Schedule.weakenings(a.Backup)...)
+	}
+	for _, other := range all {
+		if other.hasInterrupted(a) {
+			add(other.Former.Changed, fmt.Sprintf("was replaced by one to %s until %s", other.Location, status.Moment(other.Former.Changed)))
+		}
 	}
 	add(st.Redirected, "has got another endpoint or place")
 	if hasBackups := a.Backup != nil || a.Stopped != nil; hasBackups && len(a.EarlierKeyFiles) > 0 {
@@ -125,8 +149,7 @@ func (a *Attachment) describeChange(all []*Attachment, st *State, deletions []km
 
 // isWatched reports whether the rounds of a stopped backup must still be intact. Afterwards, they are the operator's to delete.
 func (a *Attachment) isWatched(st *State, now time.Time) bool {
-	wasJustStopped := a.Former != nil && isRecent(a.Former.Changed, now)
-	return wasJustStopped || st.LostRound.isReported(now)
+	return a.wasJustWeakened(now) || st.LostRound.isReported(now)
 }
 
 // since returns Schedule.Since for a start. A backup continues if its stop is still reported, so that a stop and a start hide neither
@@ -135,7 +158,7 @@ func (a *Attachment) since(now time.Time) time.Time {
 	switch {
 	case a.Backup != nil:
 		return a.Backup.Since
-	case a.Stopped != nil && a.Former != nil && isRecent(a.Former.Changed, now):
+	case a.Stopped != nil && a.wasJustWeakened(now):
 		return a.Stopped.Since
 	}
 	return now

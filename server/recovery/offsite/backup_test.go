@@ -60,7 +60,7 @@ func TestWeakenedBackupIsReportedForAWeekOrUntilItIsUndone(t *testing.T) {
 				weaken(f)
 				f.wantCondition("backup-changed", true, "after the change")
 				f.schedule(30)
-				if name != "another bucket" { // which is now stopped itself
+				if name != "another bucket" { // which has got the data meanwhile
 					f.wantCondition("backup-changed", false, "after it was undone")
 				}
 				weaken(f)
@@ -71,6 +71,53 @@ func TestWeakenedBackupIsReportedForAWeekOrUntilItIsUndone(t *testing.T) {
 			})
 		})
 	}
+}
+
+// changes returns what backup-changed says about each bucket, and the time of the latest change.
+func (f *fixture) changes() (texts map[string]string, latest time.Time) {
+	texts = map[string]string{}
+	for _, c := range f.Status(f.t.Context()).Conditions {
+		if c.Name != "backup-changed" {
+			continue
+		}
+		texts[c.Subject] = c.Text
+		if c.Since.After(latest) {
+			latest = *c.Since
+		}
+	}
+	return texts, latest
+}
+
+func TestEachChangeOfTheBackupIsDatedAndNamesTheRightBucket(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		other, err := f.Offsite.Attach(f.t.Context(), repository.Location{Site: "cloud", Bucket: "backup", Prefix: "other/"}, "")
+		f.must(err)
+		stop := func() { f.must(f.Offsite.StopBackup(f.t.Context())) }
+		redirect := func() {
+			f.must(f.Offsite.StartBackup(f.t.Context(), other.ID, offsite.Schedule{Every: day, KeepDays: 30}))
+		}
+		replaced := "was replaced by one to " + other.Location.String()
+		var before time.Time
+		for _, step := range []struct {
+			change func()
+			want   string
+		}{
+			{stop, "It was stopped."},
+			{func() { f.schedule(1) }, "It keeps new rounds for 1 day instead of 30."},
+			{stop, "It was stopped."},
+			{redirect, "It " + replaced + "."},
+			{func() { f.schedule(30) }, "It " + replaced + " until "},
+			{stop, "It was stopped, and " + replaced + " until "},
+		} {
+			f.skip(time.Hour)
+			step.change()
+			texts, at := f.changes()
+			if len(texts) != 1 || !strings.HasPrefix(texts[f.repo.Location.String()], step.want) || !at.After(before) {
+				f.t.Errorf("got %q at %s, want only %q for %s, after %s", texts, at, step.want, f.repo.Location, before)
+			}
+			before = at
+		}
+	})
 }
 
 func TestAnotherEndpointIsReportedEvenIfItHasTheRounds(t *testing.T) {

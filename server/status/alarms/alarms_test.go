@@ -141,6 +141,27 @@ func TestTargetsAreNotifiedAtStartDailyAndAtEnd(t *testing.T) {
 	}
 }
 
+func TestLaterChangeOfTheBackupIsNotCoveredByASilenceOrAcknowledgment(t *testing.T) {
+	const id = "backup-changed:cloud/b"
+	w := newWorld(t)
+	a := w.node()
+	if err := a.Configure(t.Context(), status.Alarms{Targets: []string{"ops"}, CapacityDays: 14}); err != nil {
+		t.Fatal(err)
+	}
+	for _, ahead := range []time.Duration{0, 0, time.Hour} { // the clock of the node that records the change
+		change := &status.BackupChange{At: w.now.Add(ahead), What: []string{"was stopped"}}
+		w.status.Offsite = []status.OffsiteBucket{{Location: "cloud/b", Change: change}}
+		w.pass(a, 25*time.Hour)
+		w.wantTold("a change and its reminder", "ops ALARM "+id, "ops ALARM "+id)
+		if err := errors.Join(a.Silence(t.Context(), id, silenceMax), a.Acknowledge(t.Context(), id, "ann")); err != nil {
+			t.Fatal(err)
+		}
+		a = w.node() // another leader
+		w.pass(a, 25*time.Hour)
+		w.wantTold("the same change")
+	}
+}
+
 // TestMoments: a condition that exists for short times becomes an alarm when these times add up to its minimum
 // duration.
 func TestMoments(t *testing.T) {

@@ -19,6 +19,6 @@ func (a *Alarms) WarnOfChange(ctx context.Context, target, store, who string) {
 	now := a.cfg.Now().UTC()
 	a.send(ctx, target, []due{{alarm: status.Alarm{
 		ID: "alarms-changed:" + target, Severity: status.Warning, Since: now, Title: "Target " + target + " may get no more alarms",
-		Text: who + " is changing or removing it. If nobody has intended that, a key has leaked: see docs/failures/leaked-key.md",
+		Text: who + " is changing or removing it. If that is not intended, an access key may have leaked: see docs/failures/leaked-key.md",
 	}}}, store, now)
 }

@@ -68,7 +68,13 @@ func (a *Alarms) merge(s *state, seen []status.Condition, sure bool, now time.Ti
 		there[id] = true
 		gone, was := s.Gone[id]
 		changed = forget(s.Gone, id) || changed
-		if known := s.find(id); known != nil {
+		since, isChange := now, rows[c.Name].OfChanges && c.Since != nil
+		if isChange {
+			since = c.Since.UTC()
+		}
+		known := s.find(id)
+		isSuperseded := known != nil && isChange && since.After(known.Since)
+		if known != nil && !isSuperseded {
 			changed = a.update(s, known, c, now) || changed
 			continue
 		}
@@ -93,7 +99,7 @@ func (a *Alarms) merge(s *state, seen []status.Condition, sure bool, now time.Ti
 			continue
 		}
 		changed = forget(s.Pending, id) || changed
-		v := status.Alarm{ID: id, Severity: c.Severity, Title: clip(c.Title), Text: clip(c.Text), Since: now}
+		v := status.Alarm{ID: id, Severity: c.Severity, Title: clip(c.Title), Text: clip(c.Text), Since: since}
 		if used < 0 {
 			used = s.size()
 		}
@@ -101,7 +107,7 @@ func (a *Alarms) merge(s *state, seen []status.Condition, sure bool, now time.Ti
 		if used, fits = s.makeRoom(&v, used); !fits {
 			continue
 		}
-		s.forget(func(old *status.Alarm) bool { return old.ID == v.ID }) // an earlier alarm that has ended
+		s.forget(func(old *status.Alarm) bool { return old.ID == v.ID }) // an earlier alarm that has ended or is superseded
 		s.Alarms = append(s.Alarms, v)
 		changed = true
 	}

@@ -34,6 +34,7 @@ type Row struct {
 	Unready     bool          // a node with this condition fails its readiness check
 	Shown       bool          // the summary of status already shows it, so there is no warning
 	Dated       bool          // the title of a case says since when it has lasted
+	OfChanges   bool          // it reports changes: a later one is a new alarm, which no silence or acknowledgment covers
 	OfBucket    bool          // its subject can name a bucket, so its metric has none
 	Consequence bool          // a drive, node or link that does not work explains it
 	Rules       []Rule        // for Prometheus; nil: one is derived from the row. Without Alert: there is none

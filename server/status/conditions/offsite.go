@@ -11,7 +11,7 @@ import (
 // readFailureLasts is how long a failed read is reported if no other read follows.
 const readFailureLasts = time.Hour
 
-const unintendedChange = "If nobody has intended that, a key has leaked: see docs/failures/leaked-key.md. " +
+const unintendedChange = "If this change was not intended, an access key may have leaked: see docs/failures/leaked-key.md. " +
 	"Earlier rounds keep their retention. This ends seven days after the change takes effect, or when the former schedule or key is back"
 
 // offsiteConditions returns the conditions of the backup, and of other buckets elsewhere.
@@ -64,7 +64,7 @@ func offsiteConditions() []Row {
 			return &found{subject: b.Location}
 		}),
 	}, {
-		Name: "backup-changed", Severity: status.Warning,
+		Name: "backup-changed", Severity: status.Warning, OfChanges: true,
 		When: "in the last seven days, the backup was stopped, or has got another bucket, endpoint or passphrase, " +
 			"a shorter retention, an interval of over a day, or a class to leave out; or a KMS key was deleted, or is about to be",
 		Title: "The backup to %s protects less than before",
