@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"time"
 
 	"cairn/server/admin"
 	"cairn/server/recovery/offsite"
@@ -13,6 +14,9 @@ import (
 	"cairn/server/status"
 	"cairn/storage/base/errs"
 )
+
+// startPlanPatience keeps the start of a backup quick in a large store, where its plan would take as long as a round without uploads.
+const startPlanPatience = 3 * time.Second
 
 func (s *Server) backupHandlers() []admin.Handler {
 	return []admin.Handler{
@@ -45,7 +49,11 @@ func (s *Server) startBackup(ctx context.Context, in *admin.BackupSpec) (out adm
 	if in.Passphrase != "" {
 		addAuditParam(ctx, "with-passphrase", "true")
 	}
-	if out.Plan, err = s.core.PlanBackup(ctx, at, plan); err != nil {
+	patience := startPlanPatience
+	if in.Plan {
+		patience = 0
+	}
+	if out.Plan, err = s.core.PlanBackup(ctx, at, plan, patience); err != nil {
 		return out, err
 	}
 	if before != nil && before.Location != at {

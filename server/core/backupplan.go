@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"slices"
+	"time"
 
 	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/offsite/repository"
@@ -10,8 +11,11 @@ import (
 	"cairn/server/status"
 )
 
-// PlanBackup checks the settings of a backup, and estimates what its next round fetches from tiers. It sends no request to a provider.
-func (c *Core) PlanBackup(ctx context.Context, at repository.Location, schedule offsite.Schedule) (plan status.BackupPlan, err error) {
+// PlanBackup checks the settings of a backup, and says what its next round fetches from tiers. It writes nothing to a provider.
+// If the comparison with the last round fails, or takes longer than patience, the plan is rough. A patience of 0 has no limit.
+func (c *Core) PlanBackup(
+	ctx context.Context, at repository.Location, schedule offsite.Schedule, patience time.Duration,
+) (plan status.BackupPlan, err error) {
 	if err := c.Offsite.CheckSchedule(ctx, at, schedule); err != nil {
 		return plan, err
 	}
@@ -30,12 +34,16 @@ func (c *Core) PlanBackup(ctx context.Context, at repository.Location, schedule 
 		return plan, err
 	}
 	usage := c.Status(ctx).Usage
-	var copied, archived int64
+	var last *offsite.Summary
+	var backup repository.ID
+	var archived int64
 	for _, a := range all {
 		if a.Location == at {
-			if copied, err = c.copiedTierBytes(ctx, a.ID); err != nil {
+			st, err := c.Offsite.State(ctx, a.ID)
+			if err != nil {
 				return plan, err
 			}
+			backup, last = a.ID, st.Backup
 			continue
 		}
 		for _, class := range a.Classes {
@@ -51,18 +59,35 @@ func (c *Core) PlanBackup(ctx context.Context, at repository.Location, schedule 
 			}
 		}
 	}
-	if plan.DownloadBytes = max(0, plan.DownloadBytes-copied); plan.DownloadBytes == 0 {
+	if last != nil && plan.DownloadBytes > 0 {
+		if patience > 0 {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, patience)
+			defer cancel()
+		}
+		if downloads, err := c.Offsite.NextDownloads(ctx, all, backup, schedule); err == nil {
+			return planOfDownloads(downloads, all, plan.Classes), nil
+		}
+		plan.Rough, plan.DownloadBytes = true, max(0, plan.DownloadBytes-last.Totals.TierFootprint)
+	}
+	if plan.DownloadBytes == 0 {
 		plan.Reads = 0
 	}
 	plan.Retrievals = packsOf(min(archived, plan.DownloadBytes))
 	return plan, nil
 }
 
-// copiedTierBytes returns how much data of tiers the last backup round in a repository has.
-func (c *Core) copiedTierBytes(ctx context.Context, id repository.ID) (int64, error) {
-	st, err := c.Offsite.State(ctx, id)
-	if err != nil || st.Backup == nil {
-		return 0, err
+func planOfDownloads(downloads offsite.Downloads, all []*offsite.Attachment, classes []string) status.BackupPlan {
+	plan := status.BackupPlan{Classes: classes, Reads: downloads.Objects}
+	for _, a := range all {
+		packs := downloads.Packs[a.ID]
+		for use := range packs.All() {
+			plan.DownloadBytes += use.Bytes
+		}
+		plan.Reads += int64(packs.Len()) // data can continue in the next pack
+		if slices.ContainsFunc(a.Classes, tier.IsArchive) {
+			plan.Retrievals += int64(packs.Len())
+		}
 	}
-	return st.Backup.Totals.TierFootprint, nil
+	return plan
 }

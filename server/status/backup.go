@@ -84,6 +84,8 @@ type BackupPlan struct {
 	DownloadBytes int64    `json:"download_bytes"`
 	Reads         int64    `json:"reads"`      // requests to the providers of the tiers
 	Retrievals    int64    `json:"retrievals"` // of files, if the providers have archived them
+	// Rough means that the store was not compared with the last round. The figures then come from counters.
+	Rough bool `json:"rough,omitempty"`
 }
 
 // HasAlarm reports whether the backup in the bucket was weakened, has shrunk or lacks files. That outlasts its stop.

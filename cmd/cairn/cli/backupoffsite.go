@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"cairn/cmd/cairn/cli/show"
@@ -99,7 +100,7 @@ func (b *backupStartCmd) Run(ctx context.Context, d Deps) error {
 	if err != nil {
 		return err
 	}
-	started, err := admin.StartBackup.Call(ctx, client, spec)
+	started, err := startBackup(ctx, d, client, spec)
 	if err != nil {
 		return explainBackup(client, err)
 	}
@@ -120,6 +121,20 @@ func (b *backupStartCmd) Run(ctx context.Context, d Deps) error {
 		return awaitRound(ctx, d, client, &result.Bucket)
 	}
 	return nil
+}
+
+// startBackup says that it is still waiting for a plan, which reads all metadata of the store.
+func startBackup(ctx context.Context, d Deps, client *admin.Client, spec *admin.BackupSpec) (admin.BackupStarted, error) {
+	waiting, stop := context.WithCancel(ctx)
+	var progress sync.WaitGroup
+	defer progress.Wait()
+	defer stop()
+	progress.Go(func() {
+		for waited := progressEvery; spec.Plan && retry.Sleep(waiting, progressEvery); waited += progressEvery {
+			terminal.Fprintf(d.Stderr, "backup: comparing the store with the last round (%s)\n", status.Span(waited))
+		}
+	})
+	return admin.StartBackup.Call(ctx, client, spec)
 }
 
 // awaitRound updates b until the round that it has requested is finished, or has failed.

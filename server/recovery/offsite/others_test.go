@@ -142,7 +142,9 @@ func TestEveryReportNamesAClassThatIsLeftOut(t *testing.T) {
 
 func TestPlansNameTheDownloadsAndAnArchiveNeedsNone(t *testing.T) {
 	withBackup(t, func(f *fixture) {
-		f.must(f.bucket.PutInClass(f.t.Context(), "archive", storage.DeepArchive, make([]byte, 5000)))
+		incompressible := make([]byte, 5000)
+		_, _ = f.random.Read(incompressible) // never fails
+		f.must(f.bucket.PutInClass(f.t.Context(), "archive", storage.DeepArchive, incompressible))
 		f.putCold("readable")
 		time.Sleep(time.Minute)
 		reads := f.countReads("/deep/data/", 0)
@@ -157,7 +159,7 @@ func TestPlansNameTheDownloadsAndAnArchiveNeedsNone(t *testing.T) {
 			f.t.Errorf("the archive was read %d times", reads.Load())
 		}
 		wantPlan := func(bytes, retrievals int64, without ...storage.StorageClass) {
-			plan, err := f.PlanBackup(f.t.Context(), f.repo.Location, offsite.Schedule{Every: day, KeepDays: 30, Without: without})
+			plan, err := f.PlanBackup(f.t.Context(), f.repo.Location, offsite.Schedule{Every: day, KeepDays: 30, Without: without}, 0)
 			if f.must(err); plan.DownloadBytes != bytes || plan.Retrievals != retrievals {
 				f.t.Errorf("without %q, the plan is %+v, want %d bytes and %d retrievals", without, plan, bytes, retrievals)
 			}
@@ -166,6 +168,39 @@ func TestPlansNameTheDownloadsAndAnArchiveNeedsNone(t *testing.T) {
 		wantPlan(5000, 0, storage.DeepArchive)
 		f.round()
 		wantPlan(0, 0)
+	})
+}
+
+func TestPlanCountsOnlyTheDataOfTiersThatTheBackupLacks(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		wantPlan := func(when string, bytes int64, rough bool) {
+			t.Helper()
+			plan, err := f.PlanBackup(f.t.Context(), f.repo.Location, offsite.Schedule{Every: day, KeepDays: 30}, time.Minute)
+			if f.must(err); plan.DownloadBytes != bytes || plan.Rough != rough {
+				f.t.Errorf("%s, the plan is %+v, want %d bytes, and %t for rough", when, plan, bytes, rough)
+			}
+		}
+		f.putWanted("before")
+		f.round()
+		cold := f.assign("cold")
+		f.putWanted("after")
+		f.put("local", 5000)
+		cold.until("the data", func(st *offsite.State) bool { return st.OnlyBytes == 2*5000 })
+		time.Sleep(time.Minute) // for the counters
+		files, reads := f.provider.names(""), f.countReads("/data/", 0)
+		wantPlan("after a move of old and new data", 5000, false)
+		if now := f.provider.names(""); len(now) != len(files) || reads.Load() > 0 {
+			f.t.Errorf("the plan has read %d packs, and has changed the files from %q to %q", reads.Load(), files, now)
+		}
+		f.countReads("/backup/rounds/", http.StatusServiceUnavailable)
+		wantPlan("while the last round is unreadable", 2*5000, true)
+		f.countReads("/data/", 0)
+		f.round()
+		wantPlan("after a round", 0, false)
+		f.delete("before")
+		f.putWanted("next")
+		wait.Until(f.t, time.Hour, "the move", func() bool { return len(f.chunksOf("next")) == 0 })
+		wantPlan("with new data in the place of deleted data", 5000, false)
 	})
 }
 

@@ -102,10 +102,14 @@ func (s *Service) CountLostFiles(ctx context.Context) (lost int64, err error) {
 
 // dryRun reads all rows like a round in a repository, but sends no request.
 func (s *Service) dryRun(ctx context.Context, id repository.ID) (snapshot.Result, error) {
-	job := &snapshot.Job{
-		Rows: s.cfg.Rows, Repository: &repository.Repository{Key: &repository.Key{ID: id}}, Uploader: s.Uploader, DryRun: true, Now: s.cfg.Now,
+	return s.newDryJob(&repository.Repository{Key: &repository.Key{ID: id}}).Run(ctx)
+}
+
+// newDryJob returns a job that writes nothing, and builds on nothing.
+func (s *Service) newDryJob(in *repository.Repository) *snapshot.Job {
+	return &snapshot.Job{
+		Rows: s.cfg.Rows, Repository: in, Uploader: s.Uploader, DryRun: true, Now: s.cfg.Now,
 		Files:    repository.Files{Packs: repository.FileTable{}, Pieces: repository.FileTable{}},
 		Uploaded: func(int64) {}, Finished: func(repository.Totals) {}, Restarted: func() {},
 	}
-	return job.Run(ctx)
 }

@@ -34,7 +34,11 @@ func BackupPlan(w io.Writer, b *status.OffsiteBucket, plan *status.BackupPlan, r
 	terminal.Fprintf(w, "would back up to %s every %s, and keep each round for %s\n",
 		b.Location, interval(status.Duration(b.Schedule.EverySeconds)), status.Plural(b.Schedule.KeepDays, "day"))
 	tiersOfBackup(w, b.Schedule, plan)
-	if plan.DownloadBytes == 0 {
+	switch {
+	case plan.DownloadBytes > 0:
+	case plan.Rough:
+		terminal.Fprintln(w, "The downloads from tiers are unknown, because the store could not be compared with the last round.")
+	default:
 		terminal.Fprintln(w, "The next round downloads 0 B from tiers.")
 	}
 	if replaces != "" {
@@ -55,7 +59,10 @@ func tiersOfBackup(w io.Writer, schedule *status.BackupSchedule, plan *status.Ba
 	}
 	terminal.Fprintf(w, "To copy %s, the next round downloads about %s from tiers, with up to %s%s. --without leaves a class out.\n",
 		strings.Join(plan.Classes, " and "), status.Bytes(plan.DownloadBytes), status.Plural(int(plan.Reads), "GET request"), retrievals)
-	terminal.Fprintln(w, "That is less if data has moved there since the last round, and was in that round.")
+	if plan.Rough {
+		terminal.Fprintln(w, "That can include data that the backup has already, because the store was not compared with the last round. "+
+			"--plan does that, if the bucket of the backup can be read.")
+	}
 }
 
 // BackupRisks writes what the last round has found out about the backup, besides its content.

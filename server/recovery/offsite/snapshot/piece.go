@@ -195,7 +195,7 @@ func (a *attempt) planRow(next *row) (err error) {
 	if len(data.Refs()) == 0 || isUnfound(data) || !r.copiesFrom(repository.ID(data.Repository())) {
 		return nil
 	}
-	if next.earlier, err = r.findCopy(a.ctx, next.data); err != nil {
+	if next.earlier, err = r.findCopy(a.ctx, next.data); err != nil || r.DryRun {
 		return err
 	}
 	isSparse := slices.ContainsFunc(repository.PacksOf(next.earlier), func(p repository.FileID) bool { return r.sparse[p] })
