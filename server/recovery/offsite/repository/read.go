@@ -198,7 +198,7 @@ func (p *packRead) attempt(ctx context.Context, sealed, contents []byte) (brokeO
 		opened, authentic := p.cipher.open(contents[:0], sealed[:n], segment)
 		start := segment * segmentBytes
 		have := min(start+int64(len(opened)), p.end)
-		if !authentic || have <= p.at {
+		if n == 0 || !authentic || have <= p.at {
 			return false, p.r.fileFault(name, ErrDamaged)
 		}
 		if _, err := p.dst.Write(opened[p.at-start : have-start]); err != nil {
