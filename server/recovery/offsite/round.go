@@ -132,7 +132,7 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if err != nil {
 		return nil, err
 	}
-	result, err := job.Run(repository.WithCache(ctx, 1))
+	result, err := job.Run(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -95,6 +94,7 @@ type plannedRange struct {
 	copy       *Copy
 	ref        *metapb.ChunkRef
 	off, n, at int64
+	filled     bool // by a span
 }
 
 // Add plans the copy of data, which must have chunks. Data that fits into a pack is never divided, and larger data shares
@@ -194,25 +194,29 @@ func (p *Packer) upload(ctx context.Context, pack *plannedPack) error {
 
 // fill reads the contents of a pack into its file, and reports whether any original was readable.
 func (p *Packer) fill(ctx context.Context, pack *plannedPack, file []byte) bool {
-	isCached := func(r plannedRange) bool { return r.ref.IsOffsite() && r.n < cachedExtentBytes }
-	if cache, ok := ctx.Value(cacheKey{}).(*Cache); ok && slices.ContainsFunc(pack.ranges, isCached) {
-		cache.filling <- struct{}{} // otherwise, the packs would evict each other's sources, which are then downloaded again
-		defer func() { <-cache.filling }()
-	}
-	var next atomic.Int64
+	spans := pack.spans()
+	readEach(ctx, len(spans), func(i int) { spans[i].read(ctx, p.Uploader.from, file) })
 	var useful atomic.Bool
+	readEach(ctx, len(pack.ranges), func(i int) {
+		if r := &pack.ranges[i]; r.filled || p.readRange(ctx, r, file) {
+			useful.Store(true)
+		}
+	})
+	return useful.Load()
+}
+
+// readEach calls read with the numbers below n, for readersPerPack at a time, until ctx ends.
+func readEach(ctx context.Context, n int, read func(i int)) {
+	var next atomic.Int64
 	var readers sync.WaitGroup
-	for range min(readersPerPack, len(pack.ranges)) {
+	for range min(readersPerPack, n) {
 		readers.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(pack.ranges)) && ctx.Err() == nil; i = next.Add(1) - 1 {
-				if p.readRange(ctx, &pack.ranges[i], file) {
-					useful.Store(true)
-				}
+			for i := int(next.Add(1) - 1); i < n && ctx.Err() == nil; i = int(next.Add(1) - 1) {
+				read(i)
 			}
 		})
 	}
 	readers.Wait()
-	return useful.Load()
 }
 
 func (p *Packer) readRange(ctx context.Context, r *plannedRange, file []byte) (ok bool) {

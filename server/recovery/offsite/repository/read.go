@@ -114,8 +114,8 @@ func (rd *Reader) Read(ctx context.Context, r *Repository, dst io.Writer, refs [
 				return errs.New(errs.Corrupt, "repository", "", "the reference to a pack is malformed")
 			}
 			pack, from, take := FileID(e.Pack), int64(e.Offset)+off, min(n, int64(e.Length)-off)
-			if contents := cache.get(ctx, rd, r, pack, e); int64(len(contents)) >= from+take {
-				if _, err := dst.Write(contents[from : from+take]); err != nil {
+			if contents := cache.get(ctx, rd, r, pack, e); contents != nil {
+				if _, err := dst.Write(contents[off : off+take]); err != nil {
 					return err
 				}
 			} else if err := rd.readPack(ctx, r, dst, pack, from, from+take); err != nil {

@@ -24,7 +24,6 @@ const (
 	commandsAtOnce = 64
 	// From homeLeast large to homeMost small items come home at the same time.
 	homeLeast, homeMost = 4, 32
-	cachedPacksMax      = 2
 	badPacksMax         = 100_000
 	// retrievalDays is how long a provider keeps archived data readable for its move.
 	retrievalDays = 7
@@ -41,7 +40,6 @@ func (p *pass) move(ctx context.Context, batch []*item) (moved int64) {
 		d := destination{it.to, it.isArchive && it.to != onDrives}
 		byPlace[d] = append(byPlace[d], it)
 	}
-	ctx = repository.WithCache(ctx, int(min(cachedPacksMax, p.cfg.MemoryBytes/repository.PackBytes)))
 	for d, items := range byPlace {
 		if d.to == onDrives {
 			moved += p.moveHome(ctx, items)
@@ -132,6 +130,7 @@ func (p *pass) swap(ctx context.Context, it *item, copied []*metapb.ChunkRef, bi
 func (p *pass) moveHome(ctx context.Context, items []*item) int64 {
 	var moved atomic.Int64
 	var running sync.WaitGroup
+	ctx = repository.WithCache(ctx, p.cfg.MemoryBytes)
 	memory := semaphore.NewWeighted(p.cfg.MemoryBytes)
 	for _, it := range items {
 		weight := min(max(int64(it.size), p.cfg.MemoryBytes/homeMost), p.cfg.MemoryBytes/homeLeast)

@@ -60,7 +60,7 @@ type Config struct {
 	Confirmed func(context.Context) error
 	// CheckSpace returns an error if the drives of a class are nearly full.
 	CheckSpace  func(storage.StorageClass) error
-	MemoryBytes int64 // for data on its way home
+	MemoryBytes int64 // for data on its way home, and again for the cache of its packs
 	// Every is the interval at which counters are checked, usually a minute. All other times are in proportion to it.
 	Every  time.Duration
 	Logger *slog.Logger
