@@ -227,7 +227,7 @@ func TestTargetOfAlarmsIsToldBeforeItLosesThem(t *testing.T) {
 func editSystemRows(t *testing.T, archive *offsiterestore.Archive, m *repository.Manifest, edit func(key, value []byte) []byte) {
 	system := m.Groups[len(m.Groups)-1].Pieces
 	for i := range system {
-		old, err := archive.Rows(t.Context(), &system[i])
+		old, err := archive.Rows(t.Context(), system[i])
 		testkit.Must(t, err)
 		var edited []byte
 		testkit.Must(t, offsiterestore.EachRow(old, func(key, value []byte) error {
@@ -235,7 +235,7 @@ func editSystemRows(t *testing.T, archive *offsiterestore.Archive, m *repository
 			return nil
 		}))
 		system[i].ID = m.Name.Writer.NewFileID()
-		testkit.Must(t, archive.PutPiece(t.Context(), &system[i], edited))
+		testkit.Must(t, archive.PutPiece(t.Context(), system[i], edited))
 	}
 }
 

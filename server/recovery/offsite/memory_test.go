@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"weak"
 
 	"cairn/cluster/meta/metarpc"
 	"cairn/cluster/meta/rangestate"
@@ -25,6 +26,7 @@ import (
 	"cairn/server/recovery/backup"
 	"cairn/server/recovery/offsite"
 	"cairn/server/recovery/offsite/repository"
+	"cairn/server/recovery/offsite/snapshot"
 	testtier "cairn/test/testkit/tier"
 )
 
@@ -39,6 +41,9 @@ type largeStore struct {
 	key   []byte // of a real object
 	packs []repository.FileID
 	names []string // of the packs, in order
+
+	change   uint64       // is added to the size in each row
+	received atomic.Int64 // by the provider, which keeps its files in the same heap
 }
 
 func newLargeStore(f *fixture, packs int) *largeStore {
@@ -64,7 +69,7 @@ func newLargeStore(f *fixture, packs int) *largeStore {
 
 func (s *largeStore) BackupRows(ctx context.Context, from *backup.Pos, w io.Writer, ready func()) (backup.Answer, error) {
 	for i := 0; from != nil && i < len(s.packs); i += packsPerObject {
-		row := &metapb.ObjectRow{Size: packsPerObject * fullPackBytes, Data: &metapb.Data{}}
+		row := &metapb.ObjectRow{Size: packsPerObject*fullPackBytes + s.change, Data: &metapb.Data{}}
 		for _, pack := range s.packs[i : i+packsPerObject] {
 			extents := []*metapb.PackExtent{{Pack: pack[:], Length: fullPackBytes}}
 			row.Data.Offsite = append(row.Data.Offsite, &metapb.ChunkRef{Repository: uint64(s.repo.Key.ID), Length: fullPackBytes, Extents: extents})
@@ -84,6 +89,9 @@ func (s *largeStore) BackupRows(ctx context.Context, from *backup.Pos, w io.Writ
 func (s *largeStore) servePacks(w http.ResponseWriter, r *http.Request) bool {
 	if strings.Contains(r.URL.String(), "rounds") {
 		runtime.GC() // a round asks for manifests when it has the most in memory
+	}
+	if r.Method == http.MethodPut {
+		s.received.Add(r.ContentLength)
 	}
 	query := r.URL.Query()
 	if query.Get("prefix") != "data/" {
@@ -125,35 +133,76 @@ func (s *largeStore) round() {
 	}
 }
 
-func liveHeap() int64 {
+// ownHeap returns the live heap without the files of the provider.
+func (s *largeStore) ownHeap() int64 {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(sample)
-	return int64(sample[0].Value.Uint64())
+	return int64(sample[0].Value.Uint64()) - s.received.Load()
 }
 
-func TestRoundNeedsLittleMemoryForEachFile(t *testing.T) {
-	testtier.Release(t)
-	const packs, bytesMax = 200_000, 150
+// peaks are how much the live heap grows in a round and its pruning, if no piece has changed, and if all have.
+type peaks struct{ unchanged, changed int64 }
+
+func measureRounds(t *testing.T, packs int) (grown peaks) {
 	var peak atomic.Int64
+	var store atomic.Pointer[largeStore]
+	defer store.Store(nil)
 	go func() { // in real time
 		for ; t.Context().Err() == nil; time.Sleep(5 * time.Millisecond) {
-			if was := peak.Load(); liveHeap() > was {
-				peak.CompareAndSwap(was, liveHeap())
+			if s, was := store.Load(), peak.Load(); s != nil {
+				peak.CompareAndSwap(was, max(was, s.ownHeap()))
 			}
 		}
 	}()
 	withIdleBackup(t, false, func(f *fixture) {
 		s := newLargeStore(f, packs)
 		s.round()
-		defer debug.SetGCPercent(debug.SetGCPercent(30)) // the live heap is known only after a collection
-		runtime.GC()
-		runtime.GC()
-		before := liveHeap()
-		peak.Store(before)
-		s.round()
-		each := (peak.Load() - before) / packs
-		if t.Logf("a round and a pruning need %d bytes for each pack", each); each > bytesMax {
-			t.Errorf("want at most %d", bytesMax)
+		store.Store(s)
+		defer debug.SetGCPercent(debug.SetGCPercent(10)) // the live heap is known only after a collection
+		measure := func() int64 {
+			runtime.GC()
+			runtime.GC()
+			before := s.ownHeap()
+			peak.Store(before)
+			s.round()
+			return peak.Load() - before
 		}
+		grown.unchanged = measure()
+		s.change++
+		grown.changed = measure()
+	})
+	t.Logf("%d packs: %d KB if no piece has changed, and %d KB if all have", packs, grown.unchanged/1000, grown.changed/1000)
+	return grown
+}
+
+func TestRoundNeedsLittleMemoryForEachFile(t *testing.T) {
+	testtier.Release(t)
+	const few, many = 20_000, 200_000
+	const unchangedMax, changedMax = 95, 150
+	small, large := measureRounds(t, few), measureRounds(t, many)
+	unchanged, changed := (large.unchanged-small.unchanged)/(many-few), (large.changed-small.changed)/(many-few)
+	t.Logf("each further pack: %d and %d bytes", unchanged, changed)
+	if unchanged > unchangedMax || changed > changedMax {
+		t.Errorf("want at most %d and %d", unchangedMax, changedMax)
+	}
+}
+
+func TestResultOfARoundDoesNotKeepThePreviousOneInMemory(t *testing.T) {
+	withBackup(t, func(f *fixture) {
+		base, err := f.repo.Manifest(f.t.Context(), f.round().Name)
+		f.must(err)
+		piece := weak.Make(slices.Collect(base.Pieces())[0])
+		job := &snapshot.Job{
+			Rows: f.Core, Repository: f.repo, Uploader: f.Offsite.Uploader, DryRun: true, Now: time.Now, Base: base,
+			Files:    repository.Files{Packs: repository.FileTable{}, Pieces: repository.FileTable{}},
+			Finished: func(repository.Totals) {}, Restarted: func() {},
+		}
+		result, err := job.Run(f.t.Context())
+		f.must(err)
+		runtime.GC()
+		if piece.Value() != nil {
+			f.t.Error("a piece of the previous round is still in memory")
+		}
+		runtime.KeepAlive(result)
 	})
 }

@@ -132,11 +132,11 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if err != nil {
 		return nil, err
 	}
-	result, err := job.Run(ctx)
+	leavesOut := len(job.LeftOut) > 0
+	result, err := job.Run(ctx) // the last use of the job, whose lists must be free before the next listing
 	if err != nil {
 		return nil, err
 	}
-	job.Files = repository.Files{} // the result keeps the job, and another listing follows
 	m := result.Manifest
 	defer func() {
 		if err != nil {
@@ -150,7 +150,7 @@ func (r *round) write(ctx context.Context) (record func(*State), err error) {
 	if r.kind == repository.Backup {
 		m.Previous, m.Fuller = r.previous, fullerThan(r.fullest, m.Totals.HeldBytes())
 	}
-	if len(job.LeftOut) > 0 {
+	if leavesOut {
 		m.Without = r.of.Backup.Without
 	}
 	seen, err := r.compare(ctx, m)
@@ -319,8 +319,18 @@ func (r *round) plan(ctx context.Context) (job *snapshot.Job, err error) {
 	if err := r.findDamage(ctx, job, base); err != nil {
 		return nil, err
 	}
+	setsBaseAside := job.Base != nil && r.kind == repository.Backup && r.mayHaveLostFiles(listed, job.Files)
+	if setsBaseAside { // all manifests are downloaded now, so one more costs less than the memory for two
+		job.Base = nil
+	}
+	if err := r.recordLostRound(ctx, listed, job.Files); err != nil {
+		return nil, err
+	}
+	if setsBaseAside {
+		job.Base, err = r.readIfIntact(ctx, base)
+	}
 	job.Damaged, job.Ailing = r.damaged, r.listAilingOthers(ctx)
-	return job, r.recordLostRound(ctx, listed, job.Files)
+	return job, err
 }
 
 // readIfIntact returns the manifest of a round, or nil if there is none or its file is unusable.

@@ -57,7 +57,7 @@ type FullerRound struct {
 // Group has the rows of a range or of the system group. Answer counts them as they were in the store.
 type Group struct {
 	backup.Answer
-	Pieces []Piece `json:"pieces"`
+	Pieces []*Piece `json:"pieces"`
 }
 
 // Piece describes a file with consecutive rows.
@@ -118,8 +118,8 @@ func (t *Totals) Add(o Totals) {
 func (m *Manifest) Pieces() iter.Seq[*Piece] {
 	return func(yield func(*Piece) bool) {
 		for g := 0; m != nil && g < len(m.Groups); g++ {
-			for i := range m.Groups[g].Pieces {
-				if !yield(&m.Groups[g].Pieces[i]) {
+			for _, piece := range m.Groups[g].Pieces {
+				if !yield(piece) {
 					return
 				}
 			}
@@ -222,7 +222,7 @@ func (r *Repository) Manifest(ctx context.Context, name RoundName) (*Manifest, e
 
 func (m *Manifest) isWellFormed() bool {
 	for piece := range m.Pieces() {
-		if !piece.Packs.isWellFormed() {
+		if piece == nil || !piece.Packs.isWellFormed() {
 			return false
 		}
 	}

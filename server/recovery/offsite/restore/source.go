@@ -73,7 +73,7 @@ func (r *Round) readGroup(ctx context.Context, g *repository.Group, fn func(key,
 	var queue []*download
 	for next := 0; next < len(g.Pieces) || len(queue) > 0; queue[0], queue = nil, queue[1:] {
 		for ; next < len(g.Pieces) && len(queue) <= piecesAhead; next++ {
-			d, piece := &download{done: make(chan struct{})}, &g.Pieces[next]
+			d, piece := &download{done: make(chan struct{})}, g.Pieces[next]
 			queue = append(queue, d)
 			running.Go(func() {
 				defer close(d.done)

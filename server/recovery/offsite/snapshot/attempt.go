@@ -99,16 +99,12 @@ func (a *attempt) endPiece() {
 }
 
 // finish waits for the pieces, and uploads their last pack. complete means that all rows have arrived.
-func (a *attempt) finish(ctx context.Context, complete bool) (pieces []repository.Piece, err error) {
+func (a *attempt) finish(ctx context.Context, complete bool) (pieces []*repository.Piece, err error) {
 	if complete {
 		a.endPiece()
 	}
 	if err = a.group.Wait(); err == nil {
 		err = a.uploadShared(ctx, a.shared)
 	}
-	pieces = make([]repository.Piece, 0, len(a.pieces))
-	for _, piece := range a.pieces {
-		pieces = append(pieces, *piece)
-	}
-	return pieces, err
+	return a.pieces, err
 }

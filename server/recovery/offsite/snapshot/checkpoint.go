@@ -87,17 +87,8 @@ func (r *run) checkpoint(ctx context.Context) error {
 			drafts = append(drafts, piece)
 		}
 	}
-	var g repository.Group
-	for _, piece := range finished.with(drafts) {
-		g.Pieces = append(g.Pieces, *piece)
-	}
-	known := map[repository.FileID]bool{}
-	for _, m := range []*repository.Manifest{r.Base, r.Draft} {
-		for piece := range m.Pieces() {
-			known[piece.ID] = true
-		}
-	}
-	if !slices.ContainsFunc(g.Pieces, func(p repository.Piece) bool { return !known[p.ID] && len(p.Packs) > 0 }) {
+	g := repository.Group{Pieces: finished.with(drafts)}
+	if !slices.ContainsFunc(g.Pieces, func(p *repository.Piece) bool { return !r.known[p.ID] && len(p.Packs) > 0 }) {
 		return nil
 	}
 	return r.Checkpoint(ctx, &repository.Manifest{Groups: []repository.Group{g}})
@@ -109,4 +100,11 @@ func (r *run) saveProgress(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
 	defer cancel()
 	_ = r.checkpoint(ctx) // without it, the next round uploads more
+}
+
+// keepOnlyProgress frees what no checkpoint needs. Result.SaveProgress keeps the run, whose lists grow with the store.
+func (r *run) keepOnlyProgress() {
+	r.Job = &Job{DryRun: r.DryRun, Checkpoint: r.Checkpoint}
+	r.base, r.digests, r.checked, r.sparse = nil, nil, nil, nil
+	r.cache.pieces = nil
 }

@@ -79,6 +79,7 @@ type Result struct {
 type run struct {
 	*Job
 	sparse   map[repository.FileID]bool // packs whose data is uploaded again: see findSparsePacks
+	known    map[repository.FileID]bool // pieces of Base and Draft
 	digests  map[string]*repository.Piece
 	checked  map[repository.FileID]bool // pieces that earlier attempts have written or reused
 	base     layer
@@ -100,6 +101,11 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	r.uploading, r.checked = map[*row]uploads{}, map[repository.FileID]bool{}
 	r.base = newLayer(slices.Collect(j.Base.Pieces()))
 	r.draft = newLayer(slices.Collect(j.Draft.Pieces()))
+	r.known = map[repository.FileID]bool{}
+	for _, piece := range slices.Concat(r.base, r.draft) {
+		r.known[piece.ID] = true
+	}
+	defer r.keepOnlyProgress()
 	began := time.Now()
 	m, err := r.pass(ctx)
 	if err == nil && time.Since(began) > longPass {
