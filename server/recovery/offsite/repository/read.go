@@ -114,8 +114,8 @@ func (rd *Reader) Read(ctx context.Context, r *Repository, dst io.Writer, refs [
 				return errs.New(errs.Corrupt, "repository", "", "the reference to a pack is malformed")
 			}
 			pack, from, take := FileID(e.Pack), int64(e.Offset)+off, min(n, int64(e.Length)-off)
-			if contents := cache.get(ctx, rd, r, pack, e); int64(len(contents)) >= from+take {
-				if _, err := dst.Write(contents[from : from+take]); err != nil {
+			if contents := cache.get(ctx, rd, r, pack, e); contents != nil {
+				if _, err := dst.Write(contents[off : off+take]); err != nil {
 					return err
 				}
 			} else if err := rd.readPack(ctx, r, dst, pack, from, from+take); err != nil {
@@ -198,7 +198,7 @@ func (p *packRead) attempt(ctx context.Context, sealed, contents []byte) (brokeO
 		opened, authentic := p.cipher.open(contents[:0], sealed[:n], segment)
 		start := segment * segmentBytes
 		have := min(start+int64(len(opened)), p.end)
-		if !authentic || have <= p.at {
+		if n == 0 || !authentic || have <= p.at {
 			return false, p.r.fileFault(name, ErrDamaged)
 		}
 		if _, err := p.dst.Write(opened[p.at-start : have-start]); err != nil {
