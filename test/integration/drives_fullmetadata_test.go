@@ -84,7 +84,8 @@ func TestVoterOnAFullDriveReturnsAndReplacesAnother(t *testing.T) {
 		for i := range 200 {
 			s.del(key(i))
 		}
-		disk.capacity.Store(disk.UsedBelow(impairedDir) + smallReserve/2)
+		// The drive stays below its reserve. A snapshot of 0.5 MB needs three times its size, beside what the start writes.
+		disk.capacity.Store(disk.UsedBelow(impairedDir) + smallReserve*3/4)
 		cure()
 		s.awaitVoters(3, true)
 		defer disk.Inject(memfs.Fault{Ops: memfs.OpMutate | memfs.OpLock, Path: "/b/", Err: syscall.EROFS})()
