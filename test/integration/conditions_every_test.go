@@ -106,6 +106,7 @@ func untold() map[string]string {
 		restore = "it reads the drives of several machines: TestDataDirectoriesAreLost"
 		sites   = "it needs two stores: test/integration runs the command in such a state"
 		service = "it needs a key service: TestVault"
+		doomed  = "TestObjectsReturnFromARoundWhoseKeysWereAboutToBeDeleted follows it"
 	)
 	return map[string]string{
 		"; create a new one with 'cairn cluster token'": "the command is that of the state 'token expired'",
@@ -120,6 +121,8 @@ func untold() map[string]string {
 		"is older than cairn 0.7.0":                     "it needs a site of an earlier release: TestChangesForAnOlderSiteWaitUntilItIsUpgraded",
 		"upgrade it, and run 'cairn cluster finalize'":  upgrade,
 		"has rejected changes of users":                 upgrade,
+		"is scheduled for deletion, now on":             doomed,
+		"'cairn keys enable %[1]s' after the start":     doomed,
 
 		"Too few drives have the label": "it needs a store of an earlier release with media, " +
 			"and the command is that of TestFullSSDsStopOnlyTheirOwnClass",

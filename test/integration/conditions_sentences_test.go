@@ -32,6 +32,8 @@ func sentencesElsewhere() []string {
 		"cairn user enable '(account)' --key AKIAOPTCB6KWRUND2LB7",
 		// These need a provider: TestForgottenWriterIsNoLongerReported and TestBackupStartChangesOnlyWhatItNames.
 		"cairn backup list --json", "cairn backup forget 0123456789ab", "cairn backup start --passphrase @FILE",
+		// TestObjectsReturnFromARoundWhoseKeysWereAboutToBeDeleted runs these two in a restored store.
+		"cairn keys cancel-deletion alias/doomed", "cairn keys enable alias/doomed",
 		"cairn lifecycle simulate photos --rules -", // TestDocsInlineClientCommandsWork in test/e2e
 		"cairn dev --simulate-network rules.json",   // TestDocsServerCommandsWork in test/release/dist, like the next one
 		"cairn server --node c1 --zone c --join-token @c1.token --drive path=/mnt/disk1 --drive path=/mnt/disk2 --listen :9000",

@@ -109,5 +109,5 @@ without 'S16 a restored store writes no round before its confirmation' test/mode
 without 'S16 a bucket that the store has left gets no round' test/model TestOffsiteHistoriesPass $o/attachment.go \
   'a.Backup != nil || len(a.Classes) > 0' 'true'
 without 'S16 restored metadata finds data that has moved to a tier' test/model TestOffsiteHistoriesPass $o/relink.go \
-  'if !mayHaveMore(round.RoundName, st.Last) {' 'if true || !mayHaveMore(round.RoundName, st.Last) {'
+  'return !mayHaveMore(round.RoundName, st.Last)' 'return true'
 exit $status
