@@ -1276,9 +1276,8 @@ func TestHungDrive(t *testing.T) {
 	answer := make(chan struct{})
 	release := sync.OnceFunc(func() { close(answer) })
 	t.Cleanup(release)
-	var hit atomic.Bool
 	n.fs.SetHook(func(op memfs.Op, path string) error {
-		if op == memfs.OpStat && path == n.path(6)+"/drive.json" && hit.CompareAndSwap(false, true) {
+		if op == memfs.OpStat && path == n.path(6)+"/drive.json" { // for all callers, because the first may not be the slot's check
 			<-answer
 		}
 		return nil
