@@ -41,11 +41,13 @@ func (s *Service) Decrypt(ctx context.Context, id string, sealed []byte, enc map
 	if e.id != id {
 		return nil, refuse(IncorrectKey, "The key ID in the request does not identify a key that can perform this operation.")
 	}
-	m, err := s.forUse(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	return s.take(ctx, m, &e, ofClients, enc)
+	return confirmMissing(ctx, func(ctx context.Context) ([]byte, error) {
+		m, err := s.forUse(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		return s.take(ctx, m, &e, ofClients, enc)
+	})
 }
 
 // SealedBy returns the ID of the key that encrypted a ciphertext.

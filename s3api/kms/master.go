@@ -117,7 +117,7 @@ const creationPause = 50 * time.Millisecond
 
 // byID returns a master key by its ID. It creates the store's own key at first use.
 func (s *Service) byID(ctx context.Context, id string) (*master, error) {
-	if m := recall[master](s, what{'m', 0, id}); m != nil {
+	if m := recall[master](ctx, s, what{'m', 0, id}); m != nil {
 		return m, nil
 	}
 	ring, err := s.ringKey(ctx)
@@ -230,7 +230,7 @@ func (s *Service) sealedBy(ctx context.Context, m *master, ref []byte) ([]*secre
 	if m.damaged != nil {
 		return nil, m.damaged
 	}
-	return nil, refuse(InvalidCiphertext, "The envelope is of a version of %s that is not there", m.arn)
+	return nil, refusal(InvalidCiphertext, errMissing, "The envelope is of a version of %s that is not there", m.arn)
 }
 
 // put seals a text with a master key.

@@ -67,9 +67,9 @@ func (m *memory) forget() {
 }
 
 // recall returns a remembered value that is still valid, or nil if it must be looked up.
-func recall[T any](s *Service, w what) *T {
+func recall[T any](ctx context.Context, s *Service, w what) *T {
 	k := s.memory.get(w)
-	if k == nil {
+	if k == nil || wantsLatest(ctx) {
 		return nil
 	}
 	if mark, leased := s.cfg.Meta.ConfigMark(); !leased || k.mark.Load() != mark || !time.Now().Before(k.until) {
@@ -81,7 +81,7 @@ func recall[T any](s *Service, w what) *T {
 // remember returns the value that open creates from the result of look. If the value is remembered and still valid, it
 // calls neither. It does not remember errors. open may call external services and take a while.
 func remember[R, T any](ctx context.Context, s *Service, w what, look func(*tx) (R, error), open func(context.Context, R) (*T, error)) (*T, error) {
-	if v := recall[T](s, w); v != nil {
+	if v := recall[T](ctx, s, w); v != nil {
 		return v, nil
 	}
 	mark, leased := s.cfg.Meta.ConfigMark()

@@ -23,7 +23,6 @@ type bucketKey struct {
 	arn string
 }
 
-// BucketKey returns the key that seals the data keys of new objects of a bucket, and creates it if there is none.
 // OtherNames returns the ID and the aliases of a master key, with "" if it is the one for requests that name none.
 func (s *Service) OtherNames(ctx context.Context, arn string) ([]string, error) {
 	m, err := s.master(ctx, "", arn)
@@ -41,6 +40,7 @@ func (s *Service) OtherNames(ctx context.Context, arn string) ([]string, error) 
 	return names, err
 }
 
+// BucketKey returns the key that seals the data keys of new objects of a bucket, and creates it if there is none.
 // OpenBucketKey returns it again by its id, which has at most 32 letters and digits.
 //
 // An empty master means the store's own key (SSE-S3). Otherwise, master is the ID or ARN of a key (SSE-KMS with a
@@ -101,9 +101,14 @@ type opened struct {
 // has this ID.
 func (s *Service) bucketKey(ctx context.Context, bucket storage.BucketID, id string) (*bucketKey, error) {
 	w := what{'b', uint64(bucket), id}
-	if k := recall[bucketKey](s, w); k != nil {
+	if k := recall[bucketKey](ctx, s, w); k != nil {
 		return k, nil
 	}
+	return confirmMissing(ctx, func(ctx context.Context) (*bucketKey, error) { return s.loadBucketKey(ctx, w) })
+}
+
+func (s *Service) loadBucketKey(ctx context.Context, w what) (*bucketKey, error) {
+	bucket, id := storage.BucketID(w.n), w.id
 	return remember(ctx, s, w, func(t *tx) (o opened, err error) {
 		if o.row, err = get[bucketRow](t, bucketKeyKey(bucket, id)); err == nil && o.row != nil {
 			o.master, err = get[masterRow](t, masterKey(o.row.Master))
@@ -111,7 +116,7 @@ func (s *Service) bucketKey(ctx context.Context, bucket storage.BucketID, id str
 		return o, err
 	}, func(ctx context.Context, o opened) (*bucketKey, error) {
 		if o.row == nil {
-			return nil, errs.New(errs.NotFound, "kms", bucketKeyKey(bucket, id), "there is no such bucket key")
+			return nil, errs.Wrap(errs.NotFound, "kms", bucketKeyKey(bucket, id), errMissing)
 		}
 		m, err := s.byID(ctx, o.row.Master)
 		if err == nil {
@@ -184,6 +189,10 @@ func (s *Service) DataKey(ctx context.Context, master string, enc map[string]str
 
 // OpenDataKey opens a key that DataKey has sealed.
 func (s *Service) OpenDataKey(ctx context.Context, arn string, sealed []byte, enc map[string]string) (*[32]byte, error) {
+	return confirmMissing(ctx, func(ctx context.Context) (*[32]byte, error) { return s.openDataKey(ctx, arn, sealed, enc) })
+}
+
+func (s *Service) openDataKey(ctx context.Context, arn string, sealed []byte, enc map[string]string) (*[32]byte, error) {
 	m, err := s.master(ctx, "", arn)
 	if err == nil {
 		err = m.usable()

@@ -30,7 +30,11 @@ func (t *tx) remove(key string) error { return t.Remove(key) }
 
 // view calls fn, possibly more than once, with a state that includes every acknowledged change.
 func (s *Service) view(ctx context.Context, fn func(*tx) error) error {
-	return s.cfg.Meta.Configuration(ctx, func(r sysstate.Reader) error { return fn(newTx(r)) })
+	read := s.cfg.Meta.Configuration
+	if wantsLatest(ctx) {
+		read = s.cfg.Meta.System
+	}
+	return read(ctx, func(r sysstate.Reader) error { return fn(newTx(r)) })
 }
 
 // change calls fn, possibly more than once, and applies its writes atomically: see rows.Change.

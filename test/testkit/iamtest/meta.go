@@ -70,6 +70,13 @@ func (m *Meta) Rows() map[string]*metapb.SysIdentity {
 	return maps.Clone(m.rows)
 }
 
+// Clone returns a copy that later changes do not reach.
+func (m *Meta) Clone() *Meta {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return &Meta{rows: maps.Clone(m.rows), mark: m.mark, Format: m.Format, Now: m.Now}
+}
+
 // Damage changes a row's value behind everybody's back, as a mistake would.
 func (m *Meta) Damage(key string, value []byte) {
 	m.mu.Lock()
