@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"cairn/storage/chunkio"
+	"cairn/storage/chunkio/crypt"
 )
 
 // lastDownload is the previous download on a connection with HTTP/1, whose requests follow each other.
@@ -27,15 +28,15 @@ func (q *request) lastDownload() *lastDownload {
 // downloadContext returns the context for reading an object, and notes whether the client has proven fast. The time
 // until its next request counts, because buffers accept the end of a response long before the client has it.
 func (q *request) downloadContext() context.Context {
-	last := q.lastDownload()
+	ctx, last := crypt.Caching(q.r.Context()), q.lastDownload()
 	if last == nil {
-		return q.r.Context()
+		return ctx
 	}
 	q.provenFast = last.bytes >= 2*pieceBytes && isFast(last.bytes, last.began)
 	if *last = (lastDownload{}); !q.provenFast {
-		return q.r.Context()
+		return ctx
 	}
-	return chunkio.ToFastClient(q.r.Context())
+	return chunkio.ToFastClient(ctx)
 }
 
 // noteDownload records a complete download for downloadContext.

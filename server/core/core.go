@@ -155,6 +155,8 @@ type Tuning struct {
 	OpenKeyService func(*kms.ExternalService) (kms.Wrapper, error)
 	// Keys are the keys that objects are encrypted with; nil: the store's own.
 	Keys objects.Keys
+	// ChunkCacheBytes is the size of the cache for chunks that clients read repeatedly; 0: there is none.
+	ChunkCacheBytes int64
 	// LeadersRest is controller.Cluster.LeaderCooldown.
 	LeadersRest time.Duration
 	// RelinkHeld is HeldMax of repair.RelinkConfig.
@@ -497,7 +499,7 @@ func (c *Core) openPlanes(ctx context.Context, tune *Tuning) (err error) {
 	}
 	c.Crypt = crypt.New(c.Chunks, share)
 	c.Crypt.UseArena(c.arena)
-	c.Crypt.Wide = c.WideGCM
+	c.Crypt.Wide, c.Crypt.Cache = c.WideGCM, crypt.NewCache(tune.ChunkCacheBytes)
 	if c.node != nil {
 		c.node.serve()
 	}
@@ -525,9 +527,9 @@ func (c *Core) openDrives(tune *Tuning) func(*drive.Config) {
 }
 
 // yield returns how long background work must pause: it does while client data fills more than a quarter of the
-// buffers.
+// buffers. What they have grown beyond --buffer-bytes does not count, because memory does not make the drives faster.
 func (c *Core) yield() time.Duration {
-	if c.Chunks.BytesInUse() > c.Memory.Transfers/4 {
+	if c.Chunks.BytesInUse() > min(c.Memory.Transfers, int64(c.cfg.BufferBytes))/4 {
 		return 50 * time.Millisecond
 	}
 	return 0
@@ -596,6 +598,7 @@ func (c *Core) tuning() (Tuning, error) {
 	}
 	t.Raft.Kept = c.lastClock(slots)
 	t.Chunks = chunkio.Config{BufferBytesMax: c.Memory.Transfers, HardDiskBytesMax: c.Memory.HardDisks, Arena: c.arena, Logger: c.env.Logger}
+	t.ChunkCacheBytes = c.Memory.ChunkCache
 	return t, nil
 }
 
@@ -709,7 +712,7 @@ func (c *Core) makeWorkers(tune *Tuning) error {
 		{whileMetadataAwake{c.metadataCheck, c.Controller}, worker.Options{Interval: 5 * time.Minute, BackoffMax: time.Hour}},
 		{c.Repair.Damage, worker.Options{Interval: 10 * time.Second}},
 		{c.Repair.Census, worker.Options{Interval: 5 * time.Second, BackoffMin: 5 * time.Second, BackoffMax: 30 * time.Second}},
-		{trimmer{c.Chunks, c.arena}, worker.Options{Interval: 30 * time.Second}},
+		{trimmer{c.Chunks, c.arena, c.Crypt.Cache}, worker.Options{Interval: 30 * time.Second}},
 		{whileMetadataAwake{c.Splits, c.Controller}, worker.Options{Interval: tune.SplitEvery, BackoffMax: time.Minute}},
 		{c.balancer, worker.Options{Interval: c.balancer.Every()}},
 		{c.Lifecycle, lcOptions},
@@ -842,6 +845,7 @@ func (b bucketFinisher) Step(ctx context.Context) (int64, bool, error) {
 type trimmer struct {
 	plane *chunkio.Plane
 	arena *vfsx.Arena
+	cache *crypt.Cache
 }
 
 func (trimmer) Name() string { return "trim" }
@@ -849,6 +853,7 @@ func (trimmer) Name() string { return "trim" }
 func (t trimmer) Step(context.Context) (int64, bool, error) {
 	t.plane.Trim()
 	t.arena.Trim()
+	t.cache.Trim()
 	return 0, false, nil
 }
 
@@ -918,5 +923,8 @@ func (c *Core) Close() error {
 	}
 	c.cache.Unref()
 	c.arena.Close()
+	if c.Crypt != nil {
+		c.Crypt.Cache.Close()
+	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"sort"
@@ -37,6 +38,8 @@ type Memory struct {
 	HardDisks int64 // more of it for writes to hard disks
 	Peers     int64 // shards that other nodes write and read here
 	Arena     int64 // how much of these three lies in huge pages, outside the heap
+
+	ChunkCache int64 // chunks that clients read repeatedly, also outside the heap; 0: there is no such cache
 
 	Round        int64 // for the rounds of backups and tiers, with one pack; below roundBytes, there is no room for them
 	Packs        int64 // number of packs that they upload at the same time
@@ -92,6 +95,15 @@ const (
 	// The cache has 1/32 of the memory within these limits. The largest holds the filters and indexes of about 200 million
 	// rows.
 	cacheAutoMin, cacheAutoMax = 32 * mib, 1 << 30
+
+	// An upload that shares the lanes of a hash holds about 6 MiB, and uploads get a third of the buffers for their stripes.
+	// The base fills 16 lanes.
+	transfersBase, transfersPerCore = 256 * mib, 64 * mib
+
+	// The grown buffers and the cache of chunks each have at most this part of the memory.
+	growthDivisor = 16
+	// A smaller cache of chunks would take the memory of a small machine from the page cache, and hold little.
+	chunkCacheMin = 256 * mib
 )
 
 // part is one use of memory. It has between least and most units, each of which costs unitBytes. The parts that do not
@@ -111,6 +123,25 @@ func (p *part) at(level int64) int64 {
 	return min(p.most, p.least+p.weight*level/p.unitBytes)
 }
 
+// transferBytes returns the full size of Memory.Transfers. Unless the operator has chosen it, it grows with the machine.
+func transferBytes(cfg *config.Config, usable int64) int64 {
+	if cfg.BufferBytes != config.Default().BufferBytes {
+		return int64(cfg.BufferBytes)
+	}
+	forCores := transfersBase + int64(runtime.GOMAXPROCS(0))*transfersPerCore
+	return max(int64(cfg.BufferBytes), min(forCores, usable/growthDivisor))
+}
+
+// chunkCacheBytes returns the full size of Memory.ChunkCache. It follows the buffers, so that --buffer-bytes bounds all
+// memory for object data.
+func chunkCacheBytes(transfers, usable int64) int64 {
+	bytes := min(4*transfers, usable/growthDivisor)
+	if bytes < chunkCacheMin {
+		return 0
+	}
+	return bytes
+}
+
 // DivideMemory divides the memory that a process with this many drives may use. With plenty, every part has its full
 // size. Flags that differ from their defaults are taken as they are. If the memory is below the smallest workable sum,
 // DivideMemory returns the smallest sizes and an error that names the sum. root is the machine's root directory.
@@ -122,6 +153,7 @@ func DivideMemory(cfg *config.Config, drives int, root fs.FS) (Memory, error) {
 func divideMemory(cfg *config.Config, drives int, usable int64, limited bool) (Memory, error) {
 	m, defaults := Memory{Usable: usable}, config.Default()
 	buffers, requests := int64(cfg.BufferBytes), int64(cfg.MaxRequests)
+	transfers := transferBytes(cfg, usable)
 	documents := max(16*mib, buffers/3*2)
 	cache := cmp.Or(int64(cfg.CacheBytes), min(max(usable/32, cacheAutoMin), cacheAutoMax))
 	inProgressMax, connectionsMax := requests*(1+s3api.WaitingPerWorking), requests*connectionsPerRequest
@@ -149,7 +181,8 @@ func divideMemory(cfg *config.Config, drives int, usable int64, limited bool) (M
 		{units: &m.Sorter, least: 512 * kib, most: 32 * mib, weight: 4, unitBytes: 4},
 		{units: &m.Encoders, most: compress.ParallelMax - 1, weight: 3, unitBytes: compress.EncoderBytes},
 		// Background work, encryption, compression and free buffers add as much again.
-		{units: &m.Transfers, least: 8 * mib, most: buffers, weight: 16, unitBytes: 2, flag: cfg.BufferBytes != defaults.BufferBytes},
+		{units: &m.Transfers, least: 8 * mib, most: transfers, weight: 16, unitBytes: 2, flag: cfg.BufferBytes != defaults.BufferBytes},
+		{units: &m.ChunkCache, most: chunkCacheBytes(transfers, usable), weight: 5, unitBytes: 1},
 		{units: &m.HardDisks, most: lowerLimit(4*buffers, usable/8), weight: 5, unitBytes: 1},
 		{units: &inProgress, least: 36, most: inProgressMax, weight: 24, unitBytes: requestBytes},
 		{units: &m.Pages, least: 4 * mib, most: requests * s3api.PageBytes, weight: 5, unitBytes: 1},
@@ -166,7 +199,7 @@ func divideMemory(cfg *config.Config, drives int, usable int64, limited bool) (M
 	}
 	if cfg.InCluster() {
 		fixed += clusterBytes
-		parts = append(parts, part{units: &m.Peers, least: 16 * mib, most: 256 * mib, weight: 10, unitBytes: 1})
+		parts = append(parts, part{units: &m.Peers, least: 16 * mib, most: max(256*mib, transfers), weight: 10, unitBytes: 1})
 	}
 	m.Total = fixed + fill(parts, usable, fixed)
 	m.Packs, m.OffsiteReads = m.Packs+1, m.OffsiteReads+offsiteReadsMin // even without room: a backup that exists must continue
@@ -178,7 +211,7 @@ func divideMemory(cfg *config.Config, drives int, usable int64, limited bool) (M
 	}
 	m.InProgress, m.Connections = int(inProgress), int(connections)
 	m.Arena = m.Transfers + m.HardDisks + m.Peers
-	outside := codeBytes + int64(drives)*directBytes + m.Arena
+	outside := codeBytes + int64(drives)*directBytes + m.Arena + m.ChunkCache
 	// The kernel limits all sockets together by the memory of the machine, of which a container may have a small part.
 	if limited || inProgress < inProgressMax {
 		m.Unsent, m.ReceiveGrowth = int(unsentMin+sockets/2/max(inProgress, 1)), sockets/2

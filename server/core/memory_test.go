@@ -1,8 +1,10 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
+	"runtime"
 	"strconv"
 	"testing"
 	"testing/fstest"
@@ -49,17 +51,48 @@ func TestUsableMemoryIsTheLowestLimit(t *testing.T) {
 
 func TestPlentyOfMemoryGivesEveryPartItsFullSize(t *testing.T) {
 	cfg := config.Default()
-	for total, cache := range map[string]int64{"": 32 * mib, "MemTotal: 8388608 kB": 256 * mib, "MemTotal: 838860800 kB": 1024 * mib} {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	for total, sizes := range map[string]Memory{
+		"":                       {Cache: 32 * mib, Transfers: 96 * mib},
+		"MemTotal: 8388608 kB":   {Cache: 256 * mib, Transfers: 384 * mib, ChunkCache: 512 * mib},
+		"MemTotal: 838860800 kB": {Cache: 1024 * mib, Transfers: 384 * mib, ChunkCache: 1536 * mib},
+	} {
+		cache := sizes.Cache
 		m, err := DivideMemory(&cfg, 6, filesOf(map[string]string{meminfo: total}))
 		testkit.Must(t, err)
 		want := m
-		want.Cache, want.WriteBuffer, want.Transfers, want.HardDisks = cache, 8*mib, 96*mib, 384*mib
+		want.Cache, want.WriteBuffer, want.Transfers, want.HardDisks = cache, 8*mib, sizes.Transfers, 384*mib
+		want.ChunkCache = sizes.ChunkCache
 		want.Hash, want.Sorter, want.Encoders = 19*mib, 32*mib, 3
 		want.Round, want.Packs, want.OffsiteReads = roundBytes, 6, 4608+offsiteReadsMin
 		want.Documents, want.Decoded, want.Admin = 64*mib, 64*mib, 64*mib
 		want.Requests, want.InProgress, want.Connections, want.Unsent = 512, 4608, 5120, 0
 		if m != want || m.blockCacheBytes(6) != cache+6*28*mib {
 			t.Errorf("%q: got %+v, want %+v", total, m, want)
+		}
+	}
+}
+
+func TestMemoryForObjectDataGrowsWithTheMachine(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for _, c := range []struct {
+		cores                         int
+		usable, flag                  int64 // MiB
+		wantTransfers, wantChunkCache int64 // MiB
+	}{
+		{cores: 32, usable: 2048, wantTransfers: 128},
+		{cores: 2, usable: 65536, wantTransfers: 384, wantChunkCache: 1536},
+		{cores: 32, usable: 16384, wantTransfers: 1024, wantChunkCache: 1024},
+		{cores: 32, usable: 65536, wantTransfers: 2304, wantChunkCache: 4096},
+		{cores: 32, usable: 65536, flag: 128, wantTransfers: 128, wantChunkCache: 512},
+		{cores: 32, usable: 65536, flag: 48, wantTransfers: 48},
+	} {
+		runtime.GOMAXPROCS(c.cores)
+		cfg := config.Default()
+		cfg.BufferBytes = cmp.Or(config.Size(c.flag*mib), cfg.BufferBytes)
+		m, err := DivideMemory(&cfg, 1, container(c.usable*mib))
+		if err != nil || m.Transfers != c.wantTransfers*mib || m.ChunkCache != c.wantChunkCache*mib {
+			t.Errorf("%+v: got %d and %d MiB, and %v", c, m.Transfers/mib, m.ChunkCache/mib, err)
 		}
 	}
 }
@@ -89,9 +122,10 @@ func TestPartsFitIntoEveryContainerThatIsAccepted(t *testing.T) {
 		if _, err := DivideMemory(&cfg, c.drives, container(least*mib-1)); err == nil || least*mib > c.worksIn {
 			t.Errorf("%s: %d MiB is not the smallest sum, or exceeds %d MiB", c.name, least, c.worksIn/mib)
 		}
-		for _, usable := range []int64{least * mib, c.worksIn, 2 * c.worksIn, 4 * c.worksIn, 8 * c.worksIn, 64 << 30} {
+		for _, usable := range []int64{least * mib, c.worksIn, 2 * c.worksIn, 4 * c.worksIn, 8 * c.worksIn, 4 << 30, 64 << 30} {
 			m, err := DivideMemory(&cfg, c.drives, container(usable))
-			if err != nil || m.Total > usable/8*7 || m.Heap+m.Arena > usable/8*7 || m.Unsent == 0 || m.Connections <= m.InProgress {
+			held := m.Heap + m.Arena + m.ChunkCache
+			if err != nil || m.Total > usable/8*7 || held > usable/8*7 || m.Unsent == 0 || m.Connections <= m.InProgress {
 				t.Errorf("%s in %d MiB: got %+v and %v", c.name, usable/mib, m, err)
 			}
 		}

@@ -35,9 +35,7 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 	ctx, cancel := context.WithCancel(ctx) // ends the remaining reads that are no longer needed
 	defer cancel()
 	r := &reader{plane: p, ctx: ctx, owner: owner, refs: refs, off: off, left: n, lane: laneOf(ctx, outbound), pieceMax: storage.StripeBytes, copying: copying(ctx)}
-	if ctx.Value(fastKey{}) != nil {
-		r.accepted = provenBytes
-	}
+	r.pace = PaceOf(ctx)
 	r.authenticating = n > storage.StripeBytes && ctx.Value(authenticatingKey{}) != nil
 	defer r.close()
 	for r.left > 0 || len(r.ahead) > 0 {
@@ -75,13 +73,6 @@ func Authenticating(ctx context.Context) context.Context {
 	return context.WithValue(ctx, authenticatingKey{}, true)
 }
 
-type fastKey struct{}
-
-// ToFastClient marks reads whose dst has already proven fast, so that they begin with large writes.
-func ToFastClient(ctx context.Context) context.Context {
-	return context.WithValue(ctx, fastKey{}, true)
-}
-
 // reader is one call of Read. Only one goroutine uses it.
 type reader struct {
 	plane *Plane
@@ -100,9 +91,9 @@ type reader struct {
 	scarce   bool // there was no memory for a large piece: do not wait for it again
 	starved  bool // not even after the longer wait for slow links
 	runs     []*run
-	runless  bool  // a run has failed: start no others
-	begun    bool  // the first piece was started. It is an entire stripe, so that most data that cannot be read causes an error before the first byte is sent
-	accepted int64 // bytes that dst has accepted since it was last slow
+	runless  bool // a run has failed: start no others
+	begun    bool // the first piece was started. It is an entire stripe, so that most data that cannot be read causes an error before the first byte is sent
+	pace     Pace
 	timer    *time.Timer
 
 	authenticating bool // see Authenticating
@@ -178,32 +169,20 @@ func (r *reader) copyPiece(dst io.Writer) error {
 	defer s.close()
 	s.cancelRemote()
 	r.plane.hedges.earn(pc.to - pc.from)
-	var began time.Time
 	// Otherwise, no memory could be released early.
 	watched := !r.copying && (r.left > 0 || len(r.ahead) > 0 || pc.to-pc.from > slowPiece)
-	if watched {
-		began = time.Now()
-	}
 	sent := 0
 	for _, part := range parts {
 		for len(part) > 0 {
-			step := min(len(part), r.step())
-			n, err := dst.Write(part[:step])
+			n, slow, err := r.pace.Write(dst, part)
 			if err != nil {
 				return err
-			} else if n < step {
-				return io.ErrShortWrite
 			}
-			part, sent, r.accepted = part[n:], sent+n, r.accepted+int64(n)
-			if !watched {
-				continue
-			}
-			now := time.Now()
-			if now.Sub(began) > slowTaker*time.Duration(max(1, n/slowPiece)) {
+			part, sent = part[n:], sent+n
+			if slow && watched {
 				r.goBack(pc, sent)
 				return nil
 			}
-			began = now
 		}
 	}
 	r.pieceMax = min(r.pieceMax+slowPiece, storage.StripeBytes) // increase slowly: buffers between this process and dst sometimes accept a lot of data at once
@@ -218,16 +197,6 @@ const (
 	largeWait = 20 * time.Millisecond  // how long to wait for the memory of an entire piece before using a smaller one
 )
 
-// provenBytes is how much dst must have accepted in time to get the largest writes.
-const provenBytes = 4 * fastPiece
-
-// step returns how many bytes to pass to dst at a time. Larger writes to a connection need fewer packets and wake-ups,
-// but a slow dst is noticed only when a write returns. The buffers of a connection make every dst seem fast at first,
-// so a write is at most a quarter of what dst has accepted in time.
-func (r *reader) step() int {
-	return int(min(max(1, r.accepted/4/slowPiece)*slowPiece, fastPiece))
-}
-
 // goBack discards the data that was read but not accepted, because dst is slow. It is read again when dst is ready. dst
 // has accepted sent bytes of pc.
 func (r *reader) goBack(pc piece, sent int) {
@@ -239,7 +208,7 @@ func (r *reader) goBack(pc piece, sent int) {
 	r.left += int64(pc.to - pc.from - sent)
 	r.ahead, r.chunk, r.refs = nil, pc.chunk, pc.chunk.refs
 	r.off = int64(pc.stripe)*int64(pc.chunk.layout.StripeBytes) + int64(pc.from+sent)
-	r.pieceMax, r.accepted = slowPiece, 0
+	r.pieceMax = slowPiece
 }
 
 // startAhead starts reads of the next pieces: at least one, and as many more as are allowed and get memory immediately.

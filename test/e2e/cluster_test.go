@@ -75,7 +75,8 @@ func startNodesOf(t *testing.T, bin func() (string, error), zones, perZone int, 
 		zone := string(rune('a' + i/perZone))
 		name := fmt.Sprintf("%s%d", zone, i%perZone+1)
 		addr := freePorts(t, 1)[0]
-		args := []string{"--node", name, "--zone", zone, "--cluster-listen", addr, "--cluster-advertise", addr, "--simulate-network", c.rules}
+		args := []string{"--node", name, "--zone", zone, "--cluster-listen", addr, "--cluster-advertise", addr, "--simulate-network", c.rules,
+			withoutChunkCache}
 		if i == 0 {
 			args = append(args, "--cluster-init")
 		} else {

@@ -41,6 +41,9 @@ const startTimeout = 60 * time.Second
 // binEnv names a binary that was built already.
 const binEnv = "CAIRN_E2E_BIN"
 
+// withoutChunkCache is a flag for nodes whose downloads must prove that the drives have the data.
+const withoutChunkCache = "--buffer-bytes=60MiB"
+
 // build makes the binary once for all tests.
 var build = sync.OnceValues(func() (string, error) {
 	if bin := os.Getenv(binEnv); bin != "" {

@@ -50,7 +50,8 @@
 // A write uses one segment for a slow body, and 64 KiB for a fast one. In addition, all writes
 // together use up to 8 MiB for their digests, and what New allows to read large, fast bodies a MiB
 // at a time. A read uses 64 KiB, or 384 KiB while it is given more than 128 KiB at once, and a
-// segment that arrived in pieces. Decrypted data keys are remembered: see memory.
+// segment that arrived in pieces. Decrypted data keys are remembered: see memory. Chunks that
+// clients read repeatedly are kept as they are stored: see Cache.
 //
 // # Why here
 //
@@ -225,6 +226,8 @@ type Chunks interface {
 type Crypt struct {
 	// Wide decrypts large reads; nil: the standard library does. It must not change after the first read.
 	Wide *widegcm.Guard
+	// Cache serves the reads that are marked with Caching; nil: the drives do. It must not change after the first read.
+	Cache *Cache
 
 	chunks  Chunks
 	buffers buffers

@@ -37,21 +37,33 @@ func (p *Plane) Read(ctx context.Context, dst io.Writer, owner storage.Owner, re
 	if n >= widenFrom {
 		aead = p.crypt.Wide.Widen(aead, p.key.raw[:])
 	}
-	if n <= storage.StripeBytes {
-		_, err := p.read(ctx, aead, dst, owner, refs, off, n)
+	source, cached := readFunc(p.crypt.chunks.Read), p.crypt.cacheServes(ctx, refs, total)
+	if cached {
+		source = p.crypt.readThroughCache
+	} else if n <= storage.StripeBytes {
+		_, err := p.read(ctx, source, aead, dst, owner, refs, off, n)
 		return err
 	}
 	// A segment's tag detects more than the checksums of the drives. They are needed only to find out which shard is
-	// corrupt, so that other shards replace it. The repeated read uses only the standard library.
-	o, err := p.read(chunkio.Authenticating(ctx), aead, dst, owner, refs, off, n)
-	if o.rejected {
-		_, err = p.read(chunkio.Repeating(ctx), p.key.aead, dst, owner, refs, off+n-o.left, o.left)
+	// corrupt, so that other shards replace it. The repeated read uses only the drives and the standard library.
+	o, err := p.read(chunkio.Authenticating(ctx), source, aead, dst, owner, refs, off, n)
+	if !o.rejected {
+		return err
 	}
+	if cached {
+		p.crypt.Cache.forget(refs)
+	}
+	_, err = p.read(chunkio.Repeating(ctx), p.crypt.chunks.Read, p.key.aead, dst, owner, refs, off+n-o.left, o.left)
 	return err
 }
 
+// readFunc reads stored bytes like Chunks.Read.
+type readFunc func(ctx context.Context, dst io.Writer, owner storage.Owner, refs []*metapb.ChunkRef, off, n int64) error
+
 // read is Read for a valid range that is not empty. It also returns how far it got.
-func (p *Plane) read(ctx context.Context, aead cipher.AEAD, dst io.Writer, owner storage.Owner, refs []*metapb.ChunkRef, off, n int64) (*opening, error) {
+func (p *Plane) read(ctx context.Context, source readFunc, aead cipher.AEAD, dst io.Writer, owner storage.Owner, refs []*metapb.ChunkRef,
+	off, n int64,
+) (*opening, error) {
 	for off >= int64(refs[0].CodedBytes()) {
 		off -= int64(refs[0].CodedBytes())
 		refs = refs[1:]
@@ -62,7 +74,7 @@ func (p *Plane) read(ctx context.Context, aead cipher.AEAD, dst io.Writer, owner
 		o.skip += int64(refs[0].SpareHere()) - first*opened
 	}
 	defer o.giveBack()
-	if err := p.crypt.chunks.Read(ctx, o, owner, refs, first*stored, storedUpTo(refs, off+n)-first*stored); err != nil {
+	if err := source(ctx, o, owner, refs, first*stored, storedUpTo(refs, off+n)-first*stored); err != nil {
 		return o, err
 	}
 	if o.left > 0 {
