@@ -38,20 +38,17 @@ func ReadAhead(ctx context.Context) int {
 	return stripes
 }
 
-// ErrFirstRead is the cause with which a CachedRunReader declines a long run that is not cached and was not read lately.
-// The caller should read the shards WithoutCache, and start several reads ahead.
-var ErrFirstRead = errors.New("the shards are read for the first time")
+// ErrFirstRead is the cause with which a CachedRunReader declines a long run that is not worth a place in the page cache
+// yet. The caller should use BatchReader, and start its reads ahead.
+var ErrFirstRead = errors.New("the shards are rarely read")
 
-type withoutCacheKey struct{}
-
-// WithoutCache marks reads that follow ErrFirstRead. An SSD in this process then loads nothing ahead, and does not put
-// large shards into the page cache.
-func WithoutCache(ctx context.Context) context.Context {
-	return context.WithValue(ctx, withoutCacheKey{}, true)
+// BatchReader is an optional capability of a ShardStore in this process, for the reads that follow ErrFirstRead.
+type BatchReader interface {
+	// ReadBatch fills the first buffer with the beginning of a shard, and the others from the shards with the same index in
+	// the following stripes. It loads nothing ahead, and avoids the page cache. For each buffer, it returns the result that
+	// ReadAt would have, or ReadUnverified if unverified is true. Like these, it waits for as long as the disk hangs.
+	ReadBatch(ctx context.Context, id ShardID, bufs [][]byte, unverified bool) []error
 }
-
-// IsWithoutCache reports whether ctx was marked by WithoutCache.
-func IsWithoutCache(ctx context.Context) bool { return ctx.Value(withoutCacheKey{}) != nil }
 
 // RunVerifier is an optional capability of a ShardStore, for background work.
 type RunVerifier interface {

@@ -423,14 +423,6 @@ func (p *buffers) dense() bool {
 	return false
 }
 
-// plentiful reports whether less than half of a lane's memory for large buffers is in use.
-func (p *buffers) plentiful(d direction) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	l := &p.mu.lanes[d]
-	return l.used < l.limit(2)/2
-}
-
 // inUse returns the number of bytes in use.
 func (p *buffers) inUse() int64 {
 	p.mu.Lock()

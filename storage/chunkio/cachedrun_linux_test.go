@@ -24,7 +24,7 @@ func TestCachedRunsReturnOnlyIntactShards(t *testing.T) {
 		c, data := newCluster(t, []int{2, 2, 2}, standard), mebibytes(6)[:5<<20+77]
 		c.withDrives(vfsx.OS(), dir)
 		refs := c.mustWrite(data)
-		for _, off := range []int64{0, 0, 500_000} { // the first read fills the cache
+		for _, off := range []int64{0, 0, 0, 0, 500_000} { // the third read fills the cache
 			c.mustRead(refs, data, off, int64(len(data))-2*off)
 		}
 		d, got := c.plane.cfg.Store(c.group(refs[0]).Drives[0]).(*disk.Drive), make([]byte, 100_000)

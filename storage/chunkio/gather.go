@@ -163,16 +163,21 @@ func (s *stripeRead) launch(f *fetch) {
 		s.byRuns = true
 		return
 	}
+	s.start(f)
+}
+
+// start begins a fetch that no run delivers.
+func (s *stripeRead) start(f *fetch) {
 	f.buf.retain()
-	go f.start(s.contextFor(f.index))
+	f.phase.Store(running)
+	if !s.r.addToBatch(f) {
+		go f.start(s.contextFor(f.index))
+	}
 }
 
 // contextFor returns the context for a read of shard i.
 func (s *stripeRead) contextFor(i int) context.Context {
 	if s.r.plane.cfg.Distance(s.chunk.group.drives[i].id) == 0 {
-		if s.chunk.firstRead {
-			return storage.WithoutCache(s.r.ctx)
-		}
 		return s.r.ctx
 	}
 	if s.remote == nil {
@@ -214,9 +219,16 @@ func (f *fetch) read(ctx context.Context, _ *[stackAhead]byte) {
 	s := f.s
 	d := s.chunk.group.drives[f.index]
 	d.reading.Add(1)
-	f.err = s.r.readShard(ctx, s.piece, f.index, f.lo, f.mem)
+	err := s.r.readShard(ctx, s.piece, f.index, f.lo, f.mem)
 	d.reading.Add(-1)
-	if f.err == nil {
+	f.end(err)
+}
+
+// end passes the result of the drive to the reader.
+func (f *fetch) end(err error) {
+	s := f.s
+	d := s.chunk.group.drives[f.index]
+	if f.err = err; err == nil {
 		s.r.plane.noteProgress(s.chunk.group, f.index, outbound)
 	}
 	if f.phase.Swap(over) == overdue {
@@ -361,6 +373,7 @@ func (s *stripeRead) notAsked(i int) bool {
 // next waits for the next result, and reads other shards if that takes too long. It fails if the pending reads cannot
 // be sufficient.
 func (s *stripeRead) next() error {
+	s.r.startBatches()
 	if err := s.hopeless(); err != nil {
 		return err
 	}

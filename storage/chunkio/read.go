@@ -100,9 +100,10 @@ type reader struct {
 	scarce   bool // there was no memory for a large piece: do not wait for it again
 	starved  bool // not even after the longer wait for slow links
 	runs     []*run
-	runless  bool  // a run has failed: start no others
-	begun    bool  // the first piece was started. It is an entire stripe, so that most data that cannot be read causes an error before the first byte is sent
-	accepted int64 // bytes that dst has accepted since it was last slow
+	batches  []batch // that wait for startBatches
+	runless  bool    // a run has failed: start no others
+	begun    bool    // the first piece was started. It is an entire stripe, so that most data that cannot be read causes an error before the first byte is sent
+	accepted int64   // bytes that dst has accepted since it was last slow
 	timer    *time.Timer
 
 	authenticating bool // see Authenticating
@@ -140,6 +141,11 @@ type piece struct {
 	// unverified means that its data shards may be read without verifying their checksums.
 	unverified bool
 	ahead      int // see storage.WithReadAhead
+}
+
+// shardID returns the ID of shard i of the piece's stripe.
+func (pc piece) shardID(i int) storage.ShardID {
+	return storage.ShardID{PG: pc.chunk.group.pg.ID, Chunk: pc.chunk.id, Stripe: uint16(pc.stripe), Index: uint8(i)}
 }
 
 // bufferLen returns the size of the memory for a piece. If the piece ends where the data ends, the size includes the
@@ -244,8 +250,13 @@ func (r *reader) goBack(pc piece, sent int) {
 
 // startAhead starts reads of the next pieces: at least one, and as many more as are allowed and get memory immediately.
 func (r *reader) startAhead() error {
-	for r.left > 0 && len(r.ahead) <= r.aheadMax() {
-		pc, err := r.nextPiece()
+	defer r.startBatches()
+	for room := r.batchRoom(); r.left > 0; room-- {
+		batched := room > 0 && r.inFirstRead()
+		if !batched && len(r.ahead) > r.aheadMax() {
+			break
+		}
+		pc, err := r.nextPiece(batched)
 		if err != nil {
 			return err
 		}
@@ -294,20 +305,11 @@ func (r *reader) memoryFor(pc *piece) (*buffer, error) {
 	return b.get(r.ctx, r.lane, pc.bufferLen())
 }
 
-// firstReadAhead is the number of stripes to start ahead if they bypass the page cache.
-const firstReadAhead = 3
-
 // aheadMax returns the number of pieces to start ahead. If pieces are shards, all k drives are kept busy. With more
 // pieces, the data would no longer be in the processor's cache when it is sent.
 func (r *reader) aheadMax() int {
 	if r.pieceMax < storage.StripeBytes {
 		return 0
-	}
-	if r.chunk != nil && r.chunk.firstRead && r.plane.buffers.plentiful(r.lane) {
-		if r.chunk.byShard {
-			return firstReadAhead * int(r.chunk.layout.Scheme.K)
-		}
-		return firstReadAhead
 	}
 	// Runs deliver only when they are asked, so reading ahead would merely use more buffers. The last stripe is the time to
 	// begin the runs of the next chunk.
@@ -323,8 +325,9 @@ func (r *reader) aheadMax() int {
 	return aheadStripes
 }
 
-// nextPiece returns the next piece to start.
-func (r *reader) nextPiece() (piece, error) {
+// nextPiece returns the next piece to start. In a batch, it is an entire stripe: its shards then lie in memory as they did
+// when they were written, which saves the drives a copy.
+func (r *reader) nextPiece(batched bool) (piece, error) {
 	for r.off >= int64(r.refs[0].Length) {
 		r.off -= int64(r.refs[0].Length)
 		r.refs, r.chunk = r.refs[1:], nil
@@ -351,7 +354,7 @@ func (r *reader) nextPiece() (piece, error) {
 	end := l.StripeLen(i)
 	if from == 0 { // drives may fail or return while a chunk is being read
 		r.preferNearest(r.chunk)
-		r.chunk.byShard = r.begun && l.Scheme.K > 1 && r.chunk.replaced == 0 && r.plane.allGood(r.chunk)
+		r.chunk.byShard = r.begun && !batched && l.Scheme.K > 1 && r.chunk.replaced == 0 && r.plane.allGood(r.chunk)
 	}
 	if r.chunk.byShard {
 		shardLen := l.ShardLen(i)
@@ -492,10 +495,10 @@ func (c *readChunk) mayLack(i int) bool {
 func (r *reader) readShard(ctx context.Context, pc piece, i, off int, mem []byte) error {
 	c := pc.chunk
 	ctx = storage.WithReadAhead(ctx, pc.ahead)
-	id := storage.ShardID{PG: c.group.pg.ID, Chunk: c.id, Stripe: uint16(pc.stripe), Index: uint8(i)}
+	id := pc.shardID(i)
 	now, before := placement.DriveAt(&c.group.pg, i)
 	if before.IsZero() || before == now {
-		if pc.unverified && i < int(c.layout.Scheme.K) && r.lane < background {
+		if r.skipsChecksums(pc, i) {
 			if store, ok := r.plane.cfg.Store(now).(storage.UnverifiedReader); ok {
 				return store.ReadUnverified(ctx, id, off, mem)
 			}
@@ -511,6 +514,11 @@ func (r *reader) readShard(ctx context.Context, pc piece, i, off int, mem []byte
 		return nil
 	}
 	return err
+}
+
+// skipsChecksums reports whether shard i of a piece may be read without verifying it. See Authenticating.
+func (r *reader) skipsChecksums(pc piece, i int) bool {
+	return pc.unverified && i < int(pc.chunk.layout.Scheme.K) && r.lane < background
 }
 
 func (r *reader) readAt(ctx context.Context, d storage.DriveID, id storage.ShardID, off int, mem []byte) error {

@@ -69,7 +69,7 @@ func (r *reader) runFor(pc *piece, w *wanted) *run {
 	}
 	behind := r.off + r.left - int64(upTo) // number of wanted bytes after this shard of the chunk's first stripe
 	until := min(stripes, int(behind/int64(l.StripeBytes))+1)
-	id := storage.ShardID{PG: pc.chunk.group.pg.ID, Chunk: pc.chunk.id, Stripe: uint16(pc.stripe), Index: uint8(w.index)}
+	id := pc.shardID(w.index)
 	n := &run{chunk: pc.chunk.id, index: w.index, stripe: pc.stripe + 1, until: until}
 	trust := r.trustFor(pc.chunk, w.index)
 	switch store := r.plane.cfg.Store(now).(type) {
@@ -137,9 +137,10 @@ func (s *stripeRead) take() {
 		if f.begun = time.Now(); errs.Is(err, errs.Timeout) {
 			f.begun = began.Add(-after)
 		}
-		f.buf.retain()
-		f.phase.Store(running)
-		go f.start(s.contextFor(f.index))
+		s.start(f)
+		if s.chunk.firstRead {
+			s.r.leaveLocalRuns(s.chunk)
+		}
 	}
 }
 

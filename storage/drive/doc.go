@@ -93,8 +93,11 @@
 // process, and one bad sector would make 2 MiB unreadable.
 //
 // Filling the page cache costs more than the read itself, and a restore of a backup would displace
-// hot data. So the first long read by this process bypasses the cache, and the second one fills it
-// (firstread.go). Runs that are sent to other nodes always use the cache.
+// hot data. So long reads by this process bypass the cache, and only every third miss of the same run
+// fills it (firstread.go). Runs that are sent to other nodes always use the cache.
+//
+// The shards of concurrent uploads alternate in an extent, so one request cannot read several shards
+// of a chunk. Instead, one thread passes several requests to the disk, and waits for all of them.
 //
 // # Hard disks
 //

@@ -144,7 +144,7 @@ type Drive struct {
 	share       share
 	prefetches  atomic.Int32 // calls of prefetch in progress
 	waitingRuns atomic.Int32 // loads of startLoad in progress
-	lately      readLately
+	misses      missCounts
 
 	loader loader
 	head   chan struct{} // see acquireHead

@@ -28,7 +28,7 @@ func coldDrive(t *testing.T) (*Drive, []locatedShard) {
 	shards := d.locateShards(shardID(1, 1, 0), firstReadStripes)
 	supported := false
 	d.withExtent(shards[0].at.extent, func(f vfsx.File) {
-		supported = cachedIn(f, shards[0].at) && vfsx.ReadDirect(f, nil, 0)
+		supported = cachedIn(f, shards[0].at) && vfsx.ReadDirect(f)
 		f.Forget(0, 1<<30)
 	})
 	if !supported || d.cached(shards[0].at) {
@@ -43,28 +43,75 @@ func declines(d *Drive, count int) bool {
 	return errs.Is(err, errs.Closed) && errors.Is(err, storage.ErrFirstRead)
 }
 
-func TestOnlyTheSecondLongReadFillsThePageCache(t *testing.T) {
+// readBatch reads the first n bytes of all shards of the run, and checks those for which it gets no error.
+func readBatch(t *testing.T, d *Drive, n int, unverified bool) []error {
+	t.Helper()
+	bufs := make([][]byte, firstReadStripes)
+	for i := range bufs {
+		bufs[i] = make([]byte, n)
+	}
+	failures := d.ReadBatch(ctx, shardID(1, 1, 0), bufs, unverified)
+	for stripe, got := range bufs {
+		if failures[stripe] == nil && !bytes.HasPrefix(payload(shardID(1, 1, stripe), firstReadShard), got) {
+			t.Errorf("stripe %d has wrong bytes", stripe)
+		}
+	}
+	return failures
+}
+
+func TestOnlyEveryThirdMissOfALongRunFillsThePageCache(t *testing.T) {
 	tier.CI(t)
 	d, shards := coldDrive(t)
-	if !declines(d, len(shards)) {
-		t.Fatal("the first read was not declined")
-	}
-	got, marked := make([]byte, firstReadShard-2), storage.WithoutCache(storage.WithReadAhead(ctx, 3))
-	for stripe := range shards {
-		id, read := shardID(1, 1, stripe), d.ReadAt
-		if stripe%2 == 1 {
-			read = d.ReadUnverified
+	for range 2 {
+		for miss := 1; miss < 3; miss++ {
+			if !declines(d, len(shards)) {
+				t.Fatalf("miss %d was not declined", miss)
+			}
+			testkit.Must(t, errors.Join(readBatch(t, d, firstReadShard, false)...))
+			testkit.Must(t, errors.Join(readBatch(t, d, firstReadShard-2, true)...))
+			if slices.ContainsFunc(shards, func(s locatedShard) bool { return d.cached(s.at) }) {
+				t.Fatalf("miss %d filled the page cache", miss)
+			}
 		}
-		if err := read(marked, id, 0, got); err != nil || !bytes.HasPrefix(payload(id, firstReadShard), got) {
-			t.Fatalf("stripe %d: %v, or wrong bytes", stripe, err)
+		if declines(d, len(shards)) || !d.cached(shards[0].at) {
+			t.Fatal("the third miss did not fill the page cache")
 		}
+		for range 3 {
+			if declines(d, len(shards)) {
+				t.Fatal("a cached run was declined")
+			}
+		}
+		evict(d, shards)
 	}
-	if slices.ContainsFunc(shards, func(s locatedShard) bool { return d.cached(s.at) }) {
-		t.Error("the first read filled the page cache")
+}
+
+// evict removes shards from the page cache. It repeats that while read-ahead is in progress, whose pages would stay.
+func evict(d *Drive, shards []locatedShard) {
+	for d.prefetches.Load() > 0 || slices.ContainsFunc(shards, func(s locatedShard) bool { return d.cached(s.at) }) {
+		d.withExtent(shards[0].at.extent, func(f vfsx.File) { f.Forget(0, 1<<30) })
 	}
-	if declines(d, len(shards)) || !d.cached(shards[0].at) {
-		t.Error("the second read did not fill the page cache")
+}
+
+func TestBatchReadsCachedAndPartialShardsAndThoseOfSeveralExtents(t *testing.T) {
+	tier.CI(t)
+	d, _ := coldDrive(t)
+	holds(t, d, shardID(1, 1, 1), firstReadShard)
+	testkit.Must(t, errors.Join(readBatch(t, d, firstReadShard, false)...))
+	testkit.Must(t, errors.Join(readBatch(t, d, firstReadShard-2, false)...))
+	for _, err := range readBatch(t, d, firstReadShard+1, true) {
+		wantKind(t, err, errs.InvalidArgument)
 	}
+
+	dir := t.TempDir()
+	testkit.Must(t, Format(vfsx.OS(), dir, Identity{StoreID: "s", DriveID: storage.DriveID{1}}))
+	d = told(t, Config{FS: vfsx.OS(), Dir: dir, ExtentBytes: 3 * firstReadShard})
+	putStripes(t, d, firstReadStripes-1, firstReadShard)
+	if shards := d.locateShards(shardID(1, 1, 0), 3); shards[0].at.extent == shards[2].at.extent {
+		t.Fatal("the shards are in one extent")
+	}
+	failures := readBatch(t, d, firstReadShard, true)
+	testkit.Must(t, errors.Join(failures[:3]...))
+	wantKind(t, failures[3], errs.NotFound)
 }
 
 func TestShortAndCachedRunsUseThePageCache(t *testing.T) {
@@ -84,10 +131,7 @@ func TestRunsUseThePageCacheIfTheFileSystemHasNoDirectReads(t *testing.T) {
 	if declines(d, firstReadStripes) {
 		t.Error("the run was declined")
 	}
-	id, got := shardID(1, 1, 1), make([]byte, firstReadShard)
-	if err := d.ReadAt(storage.WithoutCache(ctx), id, 0, got); err != nil || !bytes.Equal(got, payload(id, firstReadShard)) {
-		t.Errorf("a read without the cache returned %v, or wrong bytes", err)
-	}
+	testkit.Must(t, errors.Join(readBatch(t, d, firstReadShard, false)...))
 }
 
 func TestReadWithoutTheCacheReportsDamage(t *testing.T) {
@@ -98,8 +142,17 @@ func TestReadWithoutTheCacheReportsDamage(t *testing.T) {
 	defer f.Close()
 	_, err = f.WriteAt([]byte("damage"), shards[0].at.payloadOff())
 	testkit.Must(t, err)
+	testkit.Must(t, f.Sync())
+	evict(d, shards)
+	failures := readBatch(t, d, firstReadShard, false)
+	wantKind(t, failures[0], errs.Corrupt)
+	testkit.Must(t, errors.Join(failures[1:]...))
+
 	testkit.Must(t, f.Truncate(shards[3].at.payloadOff()+firstReadShard-1))
-	for _, stripe := range []int{0, 3} {
-		wantKind(t, d.ReadAt(storage.WithoutCache(ctx), shardID(1, 1, stripe), 0, make([]byte, firstReadShard)), errs.Corrupt)
-	}
+	testkit.Must(t, f.Sync())
+	evict(d, shards)
+	failures = readBatch(t, d, firstReadShard, false)
+	wantKind(t, failures[0], errs.Corrupt)
+	wantKind(t, failures[3], errs.Corrupt)
+	testkit.Must(t, errors.Join(failures[1:3]...))
 }

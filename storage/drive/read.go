@@ -19,8 +19,7 @@ type scratch struct {
 	key []byte
 	buf []byte // a block of which the caller needs only a part
 
-	mode   readMode
-	direct bool // bypass the page cache, unless the shard is there
+	mode readMode
 }
 
 type readMode int
@@ -46,11 +45,8 @@ func (d *Drive) readForClient(ctx context.Context, id storage.ShardID, off int, 
 		return err
 	}
 	d.counters.calls.Add(1)
-	direct := !d.cfg.Rotating && len(p) >= firstReadBytes && storage.IsWithoutCache(ctx)
-	if !direct {
-		d.readAhead(ctx, id, 2)
-	}
-	return d.readShard(&id, off, p, mode, direct)
+	d.readAhead(ctx, id, 2)
+	return d.read(&id, off, p, mode)
 }
 
 var _ storage.MediumReader = (*Drive)(nil)
@@ -71,16 +67,12 @@ func (d *Drive) ReadUnverified(ctx context.Context, id storage.ShardID, off int,
 }
 
 func (d *Drive) read(id *storage.ShardID, off int, p []byte, mode readMode) error {
-	return d.readShard(id, off, p, mode, false)
-}
-
-func (d *Drive) readShard(id *storage.ShardID, off int, p []byte, mode readMode, direct bool) error {
 	if err := d.enter(); err != nil {
 		return err
 	}
 	defer d.gate.Leave()
 	s := d.scratch.Get().(*scratch)
-	s.key, s.mode, s.direct = appendShardKey(s.key[:0], id), mode, direct
+	s.key, s.mode = appendShardKey(s.key[:0], id), mode
 	err := d.readOnce(s, id, off, p)
 	for tries := 0; err == errMoved && tries < 10; tries++ {
 		err = d.readOnce(s, id, off, p)
@@ -111,15 +103,11 @@ func (d *Drive) readOnce(s *scratch, id *storage.ShardID, off int, p []byte) err
 		return d.unreadable(s, id, at, err)
 	}
 	defer d.extents.release(e)
-	file, bad := e.file, -1
-	if s.direct && !cachedIn(file, at) {
-		d.lately.add(s.key)
-		file = directFile{file}
-	}
+	bad := -1
 	if len(p) == 0 {
 		err = checkInFile(e.file, at)
 	} else {
-		bad, err = readBlocks(s, file, at, sums, off, p)
+		bad, err = readBlocks(s, e.file, at, sums, off, p)
 	}
 	if errors.Is(err, io.EOF) {
 		e.truncated.Store(true)

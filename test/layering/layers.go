@@ -73,7 +73,7 @@ func libraries() map[string][]string {
 		"testing":                            {},
 		"log":                                {"cluster/raft/multiraft"}, // hashicorp/raft asks for one
 		"flag":                               {},
-		"unsafe":                             {"storage/drive/vfsx"}, // go:linkname needs it, in blocking_linux.go
+		"unsafe":                             {"storage/drive/vfsx"}, // for go:linkname, and for system calls without a wrapper
 		"encoding/gob":                       {},
 		"github.com/stretchr/testify":        {},
 		"github.com/anishathalye/porcupine":  {},

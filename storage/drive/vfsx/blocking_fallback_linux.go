@@ -2,7 +2,17 @@
 
 package vfsx
 
-import "golang.org/x/sys/unix"
+import (
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+//go:uintptrescapes
+func blockingSyscall(trap, a1, a2, a3, a4 uintptr) (uintptr, syscall.Errno) {
+	r, _, errno := syscall.Syscall6(trap, a1, a2, a3, a4, 0, 0)
+	return r, errno
+}
 
 func blockingFdatasync(fd int) error { return unix.Fdatasync(fd) }
 

@@ -46,12 +46,7 @@ func blockingPreadv(fd int, bufs [][]byte, off int64) (int, error) {
 
 // blockingTransfer needs at least one buffer that is not empty.
 func blockingTransfer(trap uintptr, fd int, bufs [][]byte, off int64) (int, error) {
-	vector := make([]syscall.Iovec, 0, len(bufs))
-	for _, b := range bufs {
-		if len(b) > 0 {
-			vector = append(vector, syscall.Iovec{Base: &b[0], Len: uint64(len(b))})
-		}
-	}
+	vector := vectorOf(bufs)
 	n, errno := blockingSyscall(trap, uintptr(fd), uintptr(unsafe.Pointer(&vector[0])), uintptr(len(vector)), uintptr(off))
 	if errno != 0 {
 		return 0, errno

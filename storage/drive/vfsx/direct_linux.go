@@ -43,6 +43,7 @@ type directFile struct {
 type directShared struct {
 	free      chan piece // for reuse
 	overflows sync.Pool  // *overflow
+	queues    readQueues
 }
 
 // piece is a buffer for direct writes. The disk accesses one huge page as a single memory segment, instead of 512
@@ -54,6 +55,7 @@ type piece struct {
 
 func newDirectShared() *directShared {
 	s := &directShared{free: make(chan piece, piecesKept)}
+	s.queues.free = make(chan *readQueue, queuesMax)
 	s.overflows.New = func() any { return new(overflow) }
 	return s
 }

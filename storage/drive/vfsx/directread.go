@@ -1,20 +1,27 @@
 package vfsx
 
+// DirectRead is a range of a file, and the memory for its bytes.
+type DirectRead struct {
+	Off  int64
+	Into []byte // not empty
+}
+
 // directReader is a File that can read without the page cache. As with descriptorOwner, a wrapper must declare the
 // method itself.
 type directReader interface {
-	readDirect(p []byte, off int64) bool
+	readDirect(reads []DirectRead) bool
 }
 
-// ReadDirect fills p with the bytes at off without the page cache, and reports whether that was possible. If not, p has
-// arbitrary contents, and ReadAt must be used, which reports any error. With an empty p, it reads nothing, and reports
-// whether f supports such reads.
-func ReadDirect(f File, p []byte, off int64) bool {
+// ReadDirect reads ranges without the page cache, and reports whether that was possible for all of them. If not, their
+// memory has arbitrary contents, and ReadAt must be used, which reports any error. The disk gets the ranges at the same
+// time if the system allows that. ReadDirect returns only when the disk no longer accesses the memory. Without ranges, it
+// reports whether f supports such reads.
+func ReadDirect(f File, reads ...DirectRead) bool {
 	reader, ok := f.(directReader)
-	return ok && reader.readDirect(p, off)
+	return ok && reader.readDirect(reads)
 }
 
-func (f *heldData) readDirect(p []byte, off int64) bool {
-	ok, _ := useHeld(f.heldFile, otherCall, func() (bool, error) { return ReadDirect(f.data, p, off), nil }) // ReadAt reports a closed file
+func (f *heldData) readDirect(reads []DirectRead) bool {
+	ok, _ := useHeld(f.heldFile, otherCall, func() (bool, error) { return ReadDirect(f.data, reads...), nil }) // ReadAt reports a closed file
 	return ok
 }
