@@ -33,7 +33,7 @@ const xmlBodyMax = 8 << 20
 // xmlElementsMax limits the elements of one XML body. It allows 10,000 parts with all checksums.
 const xmlElementsMax = 200_000
 
-var _ objects.MD5Body = (*body)(nil)
+var _ objects.DeferringBody = (*body)(nil)
 
 // body is a request's body. It decodes aws-chunked and verifies everything that the client promised about the body,
 // while the bytes are in the caller's buffer. See objects.Body.
@@ -54,9 +54,9 @@ type body struct {
 	throttled bool // it is object data, which counts for rate limits
 	continues int  // see repeatContinue
 
-	md5     hash.Hash
+	md5     hash.Hash // nil if there is no Content-MD5, or if it is deferred
 	wantMD5 []byte
-	sha     hash.Hash // of x-amz-content-sha256; may be the same as sum
+	sha     hash.Hash // of x-amz-content-sha256; may be the same as sum; nil if it is deferred
 	wantSHA []byte
 	sum     hash.Hash // the object's checksum
 	alg     metapb.ChecksumAlgorithm
@@ -64,7 +64,7 @@ type body struct {
 	sums    []*metapb.Checksum
 	digests []digest
 
-	shaLater bool // Read leaves sha to the result of ProveLater
+	deferred *objects.Deferred // the result of Defer; nil before it
 
 	q     *request
 	idle  time.Duration
@@ -228,7 +228,7 @@ func (b *body) Checksums() []*metapb.Checksum { return b.sums }
 func (b *body) Algorithm() metapb.ChecksumAlgorithm { return b.alg }
 
 // ContentMD5 returns the MD5 that the client announced, or nil. After Read has returned io.EOF, it is the body's MD5,
-// unless DeferMD5 has left its verification to the caller.
+// unless Defer has left its verification to the caller.
 func (b *body) ContentMD5() []byte {
 	if b.wantMD5 == nil && b.alg == metapb.ChecksumAlgorithm_CHECKSUM_MD5 && b.trailer == "" {
 		return b.want
@@ -236,38 +236,59 @@ func (b *body) ContentMD5() []byte {
 	return b.wantMD5
 }
 
-// DeferMD5 implements objects.MD5Body.
-func (b *body) DeferMD5() bool {
-	if b.left == b.size {
-		b.md5 = nil
+// Defer implements objects.DeferringBody.
+func (b *body) Defer(hasDigest bool) objects.Deferred {
+	if b.deferred != nil {
+		return *b.deferred
 	}
-	return b.wantMD5 != nil && b.md5 == nil
+	later := &objects.Deferred{}
+	b.deferred = later
+	if b.left != b.size {
+		return *later
+	}
+	if b.chunks != nil && b.chunks.Later() {
+		later.Tee = b.chunks.Saw
+	}
+	if b.md5 != nil {
+		b.md5, later.Verify, hasDigest = nil, b.verifyDigest, true
+	}
+	if hasDigest && b.sha != nil && b.sha != b.sum {
+		b.sha, later.Verify, later.SHA256 = nil, b.verifyDigest, true
+	}
+	return *later
 }
 
-// VerifyMD5 implements objects.MD5Body.
-func (b *body) VerifyMD5(sum [md5.Size]byte) error {
+// verifyDigest verifies the hashes that Defer has left to its caller.
+func (b *body) verifyDigest(d *checksum.Digest) error {
+	if b.deferred.SHA256 {
+		if err := b.verifySHA256(d.SHA256()); err != nil {
+			return b.stop(err)
+		}
+	}
+	if b.wantMD5 != nil {
+		if err := b.verifyMD5(d.MD5()); err != nil {
+			return b.stop(err)
+		}
+	}
+	return nil
+}
+
+func (b *body) verifySHA256(sum [sha256.Size]byte) error {
+	if bytes.Equal(sum[:], b.wantSHA) {
+		return nil
+	}
+	return b.refuse(s3err.New(s3err.XAmzContentSHA256Mismatch, "",
+		s3err.Field{Name: "ClientComputedContentSHA256", Value: hex.EncodeToString(b.wantSHA)},
+		s3err.Field{Name: "S3ComputedContentSHA256", Value: hex.EncodeToString(sum[:])}))
+}
+
+func (b *body) verifyMD5(sum [md5.Size]byte) error {
 	if bytes.Equal(sum[:], b.wantMD5) {
 		return nil
 	}
-	return b.stop(b.refuse(s3err.New(s3err.BadDigest, "The Content-MD5 you specified did not match what we received.",
+	return b.refuse(s3err.New(s3err.BadDigest, "The Content-MD5 you specified did not match what we received.",
 		s3err.Field{Name: "ExpectedDigest", Value: base64.StdEncoding.EncodeToString(b.wantMD5)},
-		s3err.Field{Name: "CalculatedDigest", Value: base64.StdEncoding.EncodeToString(sum[:])})))
-}
-
-// ProveLater defers the hashing of a signed body to the function that it returns. That function must receive everything
-// that Read returns, in order, before the end of the body is read. ProveLater returns nil if there is nothing to defer.
-// Verifying many chunks at the same time costs a fraction, and a single SHA-256 no longer delays the slower MD5.
-func (b *body) ProveLater() func([]byte) {
-	switch {
-	case b.left != b.size:
-		return nil
-	case b.chunks != nil && b.chunks.Later():
-		return b.chunks.Saw
-	case b.sha != nil && b.sha != b.sum && b.size >= checksum.MD5AsideMin:
-		b.shaLater = true
-		return func(p []byte) { b.sha.Write(p) }
-	}
-	return nil
+		s3err.Field{Name: "CalculatedDigest", Value: base64.StdEncoding.EncodeToString(sum[:])}))
 }
 
 // Read reads decoded bytes into p and hashes them there.
@@ -329,7 +350,7 @@ func (b *body) hash(p []byte) {
 	if b.sum != nil {
 		b.sum.Write(p)
 	}
-	if b.sha != nil && b.sha != b.sum && !b.shaLater {
+	if b.sha != nil && b.sha != b.sum {
 		b.sha.Write(p)
 	}
 	for _, d := range b.digests {
@@ -423,12 +444,13 @@ func (b *body) finish() error {
 			return b.translate(err)
 		}
 	}
-	if b.sha != nil && !bytes.Equal(b.sha.Sum(nil), b.wantSHA) {
-		return b.refuse(s3err.New(s3err.XAmzContentSHA256Mismatch, "",
-			s3err.Field{Name: "ClientComputedContentSHA256", Value: hex.EncodeToString(b.wantSHA)}, s3err.Field{Name: "S3ComputedContentSHA256", Value: hex.EncodeToString(b.sha.Sum(nil))}))
+	if b.sha != nil {
+		if err := b.verifySHA256([sha256.Size]byte(b.sha.Sum(nil))); err != nil {
+			return err
+		}
 	}
 	if b.md5 != nil {
-		if err := b.VerifyMD5([md5.Size]byte(b.md5.Sum(nil))); err != nil {
+		if err := b.verifyMD5([md5.Size]byte(b.md5.Sum(nil))); err != nil {
 			return err
 		}
 	}

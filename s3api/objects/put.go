@@ -94,16 +94,21 @@ func (s *Store) writeBody(ctx context.Context, acct *Account, b *Bucket, to targ
 func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late LateBody, size int64, tee func([]byte)) (st *stored, _ error) {
 	owner, class := to.owner, to.class
 	showsMD5 := to.seal == nil || !to.seal.opaque || size == 0 // that an object is empty is no secret
-	var sum etag
 	var known []byte
-	var unverified MD5Body // a small body verifies itself, so that none of it reaches a drive if it is damaged
-	if b, ok := body.(MD5Body); ok && size >= storage.ReplicateBelow && b.DeferMD5() {
-		sum, unverified = etag{s.md5s.New(size)}, b
-	} else if showsMD5 && !to.keepsETag {
-		sum, known = s.newETag(body, size)
+	needsMD5 := showsMD5 && !to.keepsETag
+	if needsMD5 {
+		known = announcedMD5(body)
+		needsMD5 = known == nil
 	}
-	defer sum.release()
-	if sum.MD5 != nil {
+	var later Deferred // a small body verifies itself, so that none of it reaches a drive if it is damaged
+	if b, ok := body.(DeferringBody); ok && size >= storage.ReplicateBelow {
+		later = b.Defer(needsMD5)
+		tee = both(later.Tee, tee)
+	}
+	var sum etag
+	if needsMD5 || later.Verify != nil {
+		sum = etag{s.digests.New(size, later.SHA256)}
+		defer sum.Release()
 		s.hashed.Add(size)
 	}
 	var key *crypt.Key
@@ -121,9 +126,6 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 			tee(inline)
 		}
 		return to.stored(&metapb.Data{Inline: inline}, key, sum.text(known), size), nil
-	}
-	if b, ok := body.(interface{ ProveLater() func([]byte) }); ok {
-		tee = both(b.ProveLater(), tee)
 	}
 	staging := &chunkio.Staging{}
 	defer func() {
@@ -165,8 +167,8 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 	if err := write(body, rest); err != nil {
 		return nil, err
 	}
-	if unverified != nil {
-		if err := unverified.VerifyMD5(sum.Sum()); err != nil {
+	if later.Verify != nil {
+		if err := later.Verify(sum.Digest); err != nil {
 			return nil, err
 		}
 	}
@@ -204,42 +206,34 @@ func both(a, b func([]byte)) func([]byte) {
 }
 
 // etag computes the MD5 that becomes an object's ETag; nil if the body's own is used.
-type etag struct{ *checksum.MD5 }
+type etag struct{ *checksum.Digest }
 
-// newETag returns the hash of a body, or the MD5 that the client sent and that the body verifies at its end. This
-// avoids a second pass, because MD5 is the most expensive part of a large write.
-func (s *Store) newETag(body io.Reader, size int64) (e etag, known []byte) {
+// announcedMD5 returns the MD5 that the client sent and that is verified anyway, or nil. This avoids a second pass,
+// because MD5 is the most expensive part of a large write.
+func announcedMD5(body io.Reader) []byte {
 	if b, ok := body.(interface{ ContentMD5() []byte }); ok {
-		if known = b.ContentMD5(); known != nil {
-			return etag{}, known
-		}
+		return b.ContentMD5()
 	}
-	return etag{s.md5s.New(size)}, nil
+	return nil
 }
 
 func (e etag) add(p []byte) {
-	if e.MD5 != nil {
-		e.MD5.Add(p)
+	if e.Digest != nil {
+		e.Add(p)
 	}
 }
 
 // digest returns nil if there is nothing to compute.
 func (e etag) digest() chunkio.Digest {
-	if e.MD5 == nil {
+	if e.Digest == nil {
 		return nil
 	}
-	return e.MD5
-}
-
-func (e etag) release() {
-	if e.MD5 != nil {
-		e.Release()
-	}
+	return e.Digest
 }
 
 func (e etag) text(known []byte) string {
-	if e.MD5 != nil {
-		sum := e.Sum()
+	if e.Digest != nil {
+		sum := e.MD5()
 		known = sum[:]
 	}
 	return hex.EncodeToString(known)

@@ -61,8 +61,8 @@ type Config struct {
 	// ManyAccesses, if not nil, is called when FlushAccesses should run soon. It is called often, and in the path of a
 	// read.
 	ManyAccesses func()
-	// StandardMD5 turns off cairn's own assembly for MD5.
-	StandardMD5 bool
+	// StandardHashes turns off cairn's own assembly for the MD5 and the SHA-256 of bodies.
+	StandardHashes bool
 	// KeyID returns how sites name a KMS key when they compare versions: see kms.Service.SharedID. nil: they do not.
 	KeyID func(ctx context.Context, arn string) (string, error)
 }
@@ -85,7 +85,7 @@ type Store struct {
 	buckets   bucketCache
 	decoded   decodedBuckets
 	accesses  accesses
-	md5s      checksum.MD5s
+	digests   checksum.Digests
 	hashed    atomic.Int64 // see BytesHashed
 	retrieved retrieved
 	pending   atomic.Pointer[map[pendingBucket]int] // used by FinishBuckets: how often it has found each one
@@ -113,7 +113,7 @@ func New(cfg Config) *Store {
 	}
 	s := &Store{cfg: cfg, retrieved: newRetrieved()}
 	s.buckets.byName.bytesMax, s.decoded.byName.bytesMax = cfg.CacheBytes/4, cfg.CacheBytes/4*3
-	s.md5s.Standard = cfg.StandardMD5
+	s.digests.Standard = cfg.StandardHashes
 	return s
 }
 

@@ -19,7 +19,6 @@
 package objects
 
 import (
-	"crypto/md5"
 	"io"
 	"time"
 
@@ -29,6 +28,7 @@ import (
 	"cairn/storage"
 	"cairn/storage/base/errs"
 	"cairn/storage/chunkio/pins"
+	"cairn/storage/codec/checksum"
 )
 
 // Account is the caller. authorize decides what it is allowed to do.
@@ -307,15 +307,23 @@ type Body interface {
 	Algorithm() metapb.ChecksumAlgorithm
 }
 
-// MD5Body is a Body whose Content-MD5 the store may compute instead. The store hashes the bodies of several requests in
-// parallel, which costs a fraction: see checksum.MD5s.
-type MD5Body interface {
+// DeferringBody is a Body whose hashes the store may compute instead. The store hashes many bodies or signed chunks in
+// parallel, which costs a fraction: see checksum.Digests.
+type DeferringBody interface {
 	Body
-	// DeferMD5 reports whether there is a Content-MD5 that Read does not verify from now on. The caller must then call
-	// VerifyMD5 before any metadata refers to the data. Once DeferMD5 has returned true, it always does.
-	DeferMD5() bool
-	// VerifyMD5 returns BadDigest unless sum, the MD5 of all that Read has returned, is the announced one.
-	VerifyMD5(sum [md5.Size]byte) error
+	// Defer returns what Read does not verify itself from now on. hasDigest means that the caller computes the MD5 in any
+	// case. Later calls return the same result.
+	Defer(hasDigest bool) Deferred
+}
+
+// Deferred is the work that a body has left to the store. The zero value means none.
+type Deferred struct {
+	// Tee, if not nil, must receive everything that Read returns, in order, before the end of the body is read.
+	Tee func([]byte)
+	// Verify, if not nil, must accept the digest of everything that Read has returned before any metadata refers to the data.
+	Verify func(*checksum.Digest) error
+	// SHA256 means that Verify needs a digest with the SHA-256.
+	SHA256 bool
 }
 
 // LateBody is a Body whose size is known only near its end, such as the file of a form (POST Object). Size returns an

@@ -6,9 +6,12 @@ import (
 	"crypto/sha512"
 	"encoding/base64"
 	"fmt"
+	"io"
 	"net/http/httptest"
 	"regexp"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
 	"cairn/s3api"
@@ -89,6 +92,48 @@ func TestSignedSHA256IsVerifiedOnEveryPath(t *testing.T) {
 		}
 		m.holds("right")
 	}
+}
+
+// meeting is an empty reader that ends when all members of a group have begun to read theirs.
+type meeting struct{ all *sync.WaitGroup }
+
+func (m meeting) Read([]byte) (int, error) {
+	m.all.Done()
+	m.all.Wait()
+	return 0, io.EOF
+}
+
+// The uploads outnumber the cores and begin together, so they share the lanes of their hashes.
+func TestWrongSHA256AmongRightOnesRejectsOnlyItsUpload(t *testing.T) {
+	const uploads, wrong = 16, 5
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	m := openModes(t)
+	var begun, ended sync.WaitGroup
+	begun.Add(uploads)
+	var stored []string
+	for i := range uploads {
+		key, body := fmt.Sprintf("%02d", i), testkit.Content(uint64(i), 300_000+i)
+		r := httptest.NewRequest("PUT", "http://s3.test/data/"+key, io.MultiReader(meeting{&begun}, bytes.NewReader(body)))
+		r.ContentLength = int64(len(body))
+		sdktest.Signer{Key: "ann", Secret: "secret"}.Sign(t, r, fmt.Sprintf("%x", sha256.Sum256(body)))
+		r.RequestURI = r.URL.Path
+		if i == wrong {
+			body[100_000] ^= 1
+		} else {
+			stored = append(stored, key)
+		}
+		ended.Go(func() {
+			w := httptest.NewRecorder()
+			m.plain.h.ServeHTTP(w, r)
+			accepted := w.Code == 200 && strings.Contains(fmt.Sprint(w.Result().Header), etagOfBytes(body))
+			computed := fmt.Sprintf("<S3ComputedContentSHA256>%x<", sha256.Sum256(body))
+			if rejected := strings.Contains(w.Body.String(), computed); rejected != (i == wrong) || accepted == rejected {
+				t.Errorf("upload %d: got %d %s", i, w.Code, w.Body)
+			}
+		})
+	}
+	ended.Wait()
+	m.holds(strings.Join(stored, " "))
 }
 
 func TestChecksumsOfCopiesAreVerified(t *testing.T) {

@@ -4,10 +4,10 @@
 // After the kernel's copies, the hashes that clients require are the most expensive part of a large
 // PUT: 1.4 ms of CPU per MiB for the MD5 of an ETag, and up to 1 ms for the SHA-256 of signed
 // chunks. A single message cannot be hashed faster, but several can be hashed at the same time, one
-// in each element of a vector register. So the MD5 of a body waits until its stripe buffer is
-// needed again, and is then computed together with those of other bodies (MD5s). No goroutine is
-// involved and nothing is copied. Handing copies to a goroutine, as github.com/minio/md5-simd does,
-// made a 16 MiB PUT take a quarter longer.
+// in each element of a vector register. So the hashes of a body may wait until its buffer is needed
+// again, and are then computed together with those of other bodies (Digests). Nothing is copied.
+// Handing copies to a goroutine, as github.com/minio/md5-simd does, made a 16 MiB PUT take a quarter
+// longer.
 package checksum
 
 import (

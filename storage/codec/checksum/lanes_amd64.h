@@ -1,10 +1,14 @@
 // How blocks of 64 bytes from 16 places become 16 vectors, of which each has one word of all places. SI points to the places, CX is how far into
 // each; R8 and Z8 to Z11 are scratch.
 
+// AHEAD is how many bytes ahead each lane is prefetched. Data that has waited for a batch is no longer in the core's caches.
+#define AHEAD 256
+
 // LOAD16 reads the block of one lane.
 #define LOAD16(from, row) \
-	MOVQ      from(SI), R8;   \
-	VMOVDQU32 (R8)(CX*1), row
+	MOVQ       from(SI), R8;    \
+	PREFETCHT0 AHEAD(R8)(CX*1); \
+	VMOVDQU32  (R8)(CX*1), row
 
 // TURN16 turns four rows: each 128 bits then hold one word of the four.
 #define TURN16(r0, r1, r2, r3) \

@@ -1,3 +1,5 @@
+//go:build !purego
+
 #include "textflag.h"
 #include "lanes_amd64.h"
 
@@ -52,7 +54,7 @@ GLOBL md5K<>(SB), (NOPTR+RODATA), $256
 	VPROLD      $shift, a, a;       \
 	VPADDD      b, a, a
 
-// func md5Lanes16(state *[4][16]uint32, from *[16]*byte, blocks int)
+// func md5Lanes16(state *laneStates, from *[16]*byte, blocks int)
 TEXT ·md5Lanes16(SB), NOSPLIT, $0-24
 	MOVQ      state+0(FP), DI
 	MOVQ      from+8(FP), SI
@@ -178,46 +180,123 @@ next16:
 	VZEROUPPER
 	RET
 
-// AVX2, 8 lanes. Y0 to Y3 are a to d; the words lie on the stack, 32 bytes each; Y4 to Y15 are scratch.
+// AVX2, one or two groups of 8 lanes. Y0 to Y3 are a to d of the first group, and Y4 to Y7 of the second one. Their words are on the
+// stack, 32 bytes each, at R9 and R10. During the steps, Y8 is scratch, Y9 is the constant, and Y15 is all ones.
 
-// MIX8 ends a step: Y4 is f(b, c, d).
-#define MIX8(a, b, word, constant, left, right) \
-	VPBROADCASTD constant(AX), Y5; \
-	VPADDD       word(SP), a, a;   \
-	VPADDD       Y5, a, a;         \
-	VPADDD       Y4, a, a;         \
-	VPSLLD       $left, a, Y5;     \
-	VPSRLD       $right, a, a;     \
-	VPOR         Y5, a, a;         \
-	VPADDD       b, a, a
+// These add f(b, c, d) to a. They use b as late as possible, because the step before has only just computed it.
+#define F8(a, b, c, d) \
+	VPXOR  c, d, Y8;  \
+	VPAND  b, Y8, Y8; \
+	VPXOR  d, Y8, Y8; \
+	VPADDD Y8, a, a
 
-#define F8(a, b, c, d, word, constant, left, right) \
-	VPXOR c, d, Y4;  \
-	VPAND b, Y4, Y4; \
-	VPXOR d, Y4, Y4; \
-	MIX8(a, b, word, constant, left, right)
+#define G8(a, b, c, d) \
+	VPANDN c, d, Y8; \
+	VPADDD Y8, a, a; \
+	VPAND  b, d, Y8; \
+	VPADDD Y8, a, a
 
-#define G8(a, b, c, d, word, constant, left, right) \
-	VPXOR b, c, Y4;  \
-	VPAND d, Y4, Y4; \
-	VPXOR c, Y4, Y4; \
-	MIX8(a, b, word, constant, left, right)
+#define H8(a, b, c, d) \
+	VPXOR  c, d, Y8;  \
+	VPXOR  b, Y8, Y8; \
+	VPADDD Y8, a, a
 
-#define H8(a, b, c, d, word, constant, left, right) \
-	VPXOR c, d, Y4;  \
-	VPXOR b, Y4, Y4; \
-	MIX8(a, b, word, constant, left, right)
+#define I8(a, b, c, d) \
+	VPXOR  Y15, d, Y8; \
+	VPOR   b, Y8, Y8;  \
+	VPXOR  c, Y8, Y8;  \
+	VPADDD Y8, a, a
 
-// Y15 is all ones.
-#define I8(a, b, c, d, word, constant, left, right) \
-	VPXOR Y15, d, Y4; \
-	VPOR  b, Y4, Y4;  \
-	VPXOR c, Y4, Y4;  \
-	MIX8(a, b, word, constant, left, right)
+// STEP8 is a = b + (a + f(b, c, d) + word + constant <<< left).
+#define STEP8(f, a, b, c, d, word, left, right) \
+	VPADDD word, a, a;   \
+	VPADDD Y9, a, a;     \
+	f(a, b, c, d);       \
+	VPSLLD $left, a, Y8; \
+	VPSRLD $right, a, a; \
+	VPOR   Y8, a, a;     \
+	VPADDD b, a, a
+
+#define ONCE(f, a, b, c, d, a2, b2, c2, d2, word, constant, left, right) \
+	VPBROADCASTD constant(AX), Y9; \
+	STEP8(f, a, b, c, d, word(R9), left, right)
+
+#define TWICE(f, a, b, c, d, a2, b2, c2, d2, word, constant, left, right) \
+	ONCE(f, a, b, c, d, a2, b2, c2, d2, word, constant, left, right); \
+	STEP8(f, a2, b2, c2, d2, word(R10), left, right)
+
+// STEPS8 does the steps of a block. step is ONCE or TWICE.
+#define STEPS8(step) \
+	VPCMPEQD Y15, Y15, Y15;                                     \
+	step(F8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 0, 0, 7, 25);      \
+	step(F8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 32, 4, 12, 20);    \
+	step(F8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 64, 8, 17, 15);    \
+	step(F8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 96, 12, 22, 10);   \
+	step(F8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 128, 16, 7, 25);   \
+	step(F8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 160, 20, 12, 20);  \
+	step(F8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 192, 24, 17, 15);  \
+	step(F8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 224, 28, 22, 10);  \
+	step(F8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 256, 32, 7, 25);   \
+	step(F8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 288, 36, 12, 20);  \
+	step(F8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 320, 40, 17, 15);  \
+	step(F8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 352, 44, 22, 10);  \
+	step(F8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 384, 48, 7, 25);   \
+	step(F8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 416, 52, 12, 20);  \
+	step(F8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 448, 56, 17, 15);  \
+	step(F8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 480, 60, 22, 10);  \
+	step(G8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 32, 64, 5, 27);    \
+	step(G8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 192, 68, 9, 23);   \
+	step(G8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 352, 72, 14, 18);  \
+	step(G8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 0, 76, 20, 12);    \
+	step(G8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 160, 80, 5, 27);   \
+	step(G8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 320, 84, 9, 23);   \
+	step(G8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 480, 88, 14, 18);  \
+	step(G8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 128, 92, 20, 12);  \
+	step(G8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 288, 96, 5, 27);   \
+	step(G8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 448, 100, 9, 23);  \
+	step(G8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 96, 104, 14, 18);  \
+	step(G8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 256, 108, 20, 12); \
+	step(G8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 416, 112, 5, 27);  \
+	step(G8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 64, 116, 9, 23);   \
+	step(G8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 224, 120, 14, 18); \
+	step(G8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 384, 124, 20, 12); \
+	step(H8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 160, 128, 4, 28);  \
+	step(H8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 256, 132, 11, 21); \
+	step(H8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 352, 136, 16, 16); \
+	step(H8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 448, 140, 23, 9);  \
+	step(H8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 32, 144, 4, 28);   \
+	step(H8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 128, 148, 11, 21); \
+	step(H8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 224, 152, 16, 16); \
+	step(H8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 320, 156, 23, 9);  \
+	step(H8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 416, 160, 4, 28);  \
+	step(H8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 0, 164, 11, 21);   \
+	step(H8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 96, 168, 16, 16);  \
+	step(H8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 192, 172, 23, 9);  \
+	step(H8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 288, 176, 4, 28);  \
+	step(H8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 384, 180, 11, 21); \
+	step(H8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 480, 184, 16, 16); \
+	step(H8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 64, 188, 23, 9);   \
+	step(I8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 0, 192, 6, 26);    \
+	step(I8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 224, 196, 10, 22); \
+	step(I8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 448, 200, 15, 17); \
+	step(I8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 160, 204, 21, 11); \
+	step(I8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 384, 208, 6, 26);  \
+	step(I8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 96, 212, 10, 22);  \
+	step(I8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 320, 216, 15, 17); \
+	step(I8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 32, 220, 21, 11);  \
+	step(I8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 256, 224, 6, 26);  \
+	step(I8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 480, 228, 10, 22); \
+	step(I8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 192, 232, 15, 17); \
+	step(I8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 416, 236, 21, 11); \
+	step(I8, Y0, Y1, Y2, Y3, Y4, Y5, Y6, Y7, 128, 240, 6, 26);  \
+	step(I8, Y3, Y0, Y1, Y2, Y7, Y4, Y5, Y6, 352, 244, 10, 22); \
+	step(I8, Y2, Y3, Y0, Y1, Y6, Y7, Y4, Y5, 64, 248, 15, 17);  \
+	step(I8, Y1, Y2, Y3, Y0, Y5, Y6, Y7, Y4, 288, 252, 21, 11)
 
 #define LOAD8(from, half, row) \
-	MOVQ    from(SI), R8;             \
-	VMOVDQU half(R8)(CX*1), row
+	MOVQ       from, R8;               \
+	PREFETCHT0 (AHEAD+half)(R8)(CX*1); \
+	VMOVDQU    half(R8)(CX*1), row
 
 #define TURN8(r0, r1, r2, r3) \
 	VPUNPCKLDQ  r1, r0, Y12;  \
@@ -232,137 +311,92 @@ next16:
 #define JOIN8(r0, r1, low, high) \
 	VPERM2I128 $0x20, r1, r0, Y12; \
 	VPERM2I128 $0x31, r1, r0, Y13; \
-	VMOVDQU    Y12, low(SP);       \
-	VMOVDQU    Y13, high(SP)
+	VMOVDQU    Y12, low;           \
+	VMOVDQU    Y13, high
 
-// func md5Lanes8(state *[4][16]uint32, from *[16]*byte, half, blocks int)
-// half is 0 for the first 8 of the 16 lanes, 1 for the others.
-TEXT ·md5Lanes8(SB), 0, $512-32
+// WORDS8 turns half of the block of 8 lanes into 8 words on the stack. half is 0 or 32.
+#define WORDS8(places, half, words) \
+	LOAD8(0(places), half, Y4);                              \
+	LOAD8(8(places), half, Y5);                              \
+	LOAD8(16(places), half, Y6);                             \
+	LOAD8(24(places), half, Y7);                             \
+	LOAD8(32(places), half, Y8);                             \
+	LOAD8(40(places), half, Y9);                             \
+	LOAD8(48(places), half, Y10);                            \
+	LOAD8(56(places), half, Y11);                            \
+	TURN8(Y4, Y5, Y6, Y7);                                   \
+	TURN8(Y8, Y9, Y10, Y11);                                 \
+	JOIN8(Y4, Y8, (8*half+0)(words), (8*half+128)(words));   \
+	JOIN8(Y5, Y9, (8*half+32)(words), (8*half+160)(words));  \
+	JOIN8(Y6, Y10, (8*half+64)(words), (8*half+192)(words)); \
+	JOIN8(Y7, Y11, (8*half+96)(words), (8*half+224)(words))
+
+#define STATE8(state, a, b, c, d) \
+	VMOVDQU 0(state), a;   \
+	VMOVDQU 64(state), b;  \
+	VMOVDQU 128(state), c; \
+	VMOVDQU 192(state), d
+
+// KEEP8 adds the state before the block, and stores the result.
+#define KEEP8(state, a, b, c, d) \
+	VPADDD  0(state), a, a;   \
+	VPADDD  64(state), b, b;  \
+	VPADDD  128(state), c, c; \
+	VPADDD  192(state), d, d; \
+	VMOVDQU a, 0(state);      \
+	VMOVDQU b, 64(state);     \
+	VMOVDQU c, 128(state);    \
+	VMOVDQU d, 192(state)
+
+// func md5Lanes8(state *laneStates, from *[16]*byte, blocks int)
+TEXT ·md5Lanes8(SB), 0, $544-24
 	MOVQ state+0(FP), DI
 	MOVQ from+8(FP), SI
-	MOVQ half+16(FP), BX
-	MOVQ blocks+24(FP), DX
-	SHLQ $5, BX
-	ADDQ BX, DI
-	SHLQ $1, BX
-	ADDQ BX, SI
+	MOVQ blocks+16(FP), DX
 	LEAQ md5K<>(SB), AX
+	LEAQ 31(SP), R9
+	ANDQ $-32, R9
 	SHLQ $6, DX
 	XORQ CX, CX
 
 next8:
-	LOAD8(0, 0, Y4)
-	LOAD8(8, 0, Y5)
-	LOAD8(16, 0, Y6)
-	LOAD8(24, 0, Y7)
-	LOAD8(32, 0, Y8)
-	LOAD8(40, 0, Y9)
-	LOAD8(48, 0, Y10)
-	LOAD8(56, 0, Y11)
-	TURN8(Y4, Y5, Y6, Y7)
-	TURN8(Y8, Y9, Y10, Y11)
-	JOIN8(Y4, Y8, 0, 128)
-	JOIN8(Y5, Y9, 32, 160)
-	JOIN8(Y6, Y10, 64, 192)
-	JOIN8(Y7, Y11, 96, 224)
-	LOAD8(0, 32, Y4)
-	LOAD8(8, 32, Y5)
-	LOAD8(16, 32, Y6)
-	LOAD8(24, 32, Y7)
-	LOAD8(32, 32, Y8)
-	LOAD8(40, 32, Y9)
-	LOAD8(48, 32, Y10)
-	LOAD8(56, 32, Y11)
-	TURN8(Y4, Y5, Y6, Y7)
-	TURN8(Y8, Y9, Y10, Y11)
-	JOIN8(Y4, Y8, 256, 384)
-	JOIN8(Y5, Y9, 288, 416)
-	JOIN8(Y6, Y10, 320, 448)
-	JOIN8(Y7, Y11, 352, 480)
-	VMOVDQU  0(DI), Y0
-	VMOVDQU  64(DI), Y1
-	VMOVDQU  128(DI), Y2
-	VMOVDQU  192(DI), Y3
-	VPCMPEQD Y15, Y15, Y15
+	WORDS8(SI, 0, R9)
+	WORDS8(SI, 32, R9)
+	STATE8(DI, Y0, Y1, Y2, Y3)
+	STEPS8(ONCE)
+	KEEP8(DI, Y0, Y1, Y2, Y3)
+	ADDQ $64, CX
+	CMPQ CX, DX
+	JB   next8
+	VZEROUPPER
+	RET
 
-	F8(Y0, Y1, Y2, Y3, 0, 0, 7, 25)
-	F8(Y3, Y0, Y1, Y2, 32, 4, 12, 20)
-	F8(Y2, Y3, Y0, Y1, 64, 8, 17, 15)
-	F8(Y1, Y2, Y3, Y0, 96, 12, 22, 10)
-	F8(Y0, Y1, Y2, Y3, 128, 16, 7, 25)
-	F8(Y3, Y0, Y1, Y2, 160, 20, 12, 20)
-	F8(Y2, Y3, Y0, Y1, 192, 24, 17, 15)
-	F8(Y1, Y2, Y3, Y0, 224, 28, 22, 10)
-	F8(Y0, Y1, Y2, Y3, 256, 32, 7, 25)
-	F8(Y3, Y0, Y1, Y2, 288, 36, 12, 20)
-	F8(Y2, Y3, Y0, Y1, 320, 40, 17, 15)
-	F8(Y1, Y2, Y3, Y0, 352, 44, 22, 10)
-	F8(Y0, Y1, Y2, Y3, 384, 48, 7, 25)
-	F8(Y3, Y0, Y1, Y2, 416, 52, 12, 20)
-	F8(Y2, Y3, Y0, Y1, 448, 56, 17, 15)
-	F8(Y1, Y2, Y3, Y0, 480, 60, 22, 10)
+// func md5Lanes8Twice(state *laneStates, from *[16]*byte, blocks int)
+TEXT ·md5Lanes8Twice(SB), 0, $1056-24
+	MOVQ state+0(FP), DI
+	MOVQ from+8(FP), SI
+	MOVQ blocks+16(FP), DX
+	LEAQ md5K<>(SB), AX
+	LEAQ 31(SP), R9
+	ANDQ $-32, R9
+	LEAQ 512(R9), R10
+	LEAQ 64(SI), R11  // the places of the second group
+	LEAQ 32(DI), R12  // its state
+	SHLQ $6, DX
+	XORQ CX, CX
 
-	G8(Y0, Y1, Y2, Y3, 32, 64, 5, 27)
-	G8(Y3, Y0, Y1, Y2, 192, 68, 9, 23)
-	G8(Y2, Y3, Y0, Y1, 352, 72, 14, 18)
-	G8(Y1, Y2, Y3, Y0, 0, 76, 20, 12)
-	G8(Y0, Y1, Y2, Y3, 160, 80, 5, 27)
-	G8(Y3, Y0, Y1, Y2, 320, 84, 9, 23)
-	G8(Y2, Y3, Y0, Y1, 480, 88, 14, 18)
-	G8(Y1, Y2, Y3, Y0, 128, 92, 20, 12)
-	G8(Y0, Y1, Y2, Y3, 288, 96, 5, 27)
-	G8(Y3, Y0, Y1, Y2, 448, 100, 9, 23)
-	G8(Y2, Y3, Y0, Y1, 96, 104, 14, 18)
-	G8(Y1, Y2, Y3, Y0, 256, 108, 20, 12)
-	G8(Y0, Y1, Y2, Y3, 416, 112, 5, 27)
-	G8(Y3, Y0, Y1, Y2, 64, 116, 9, 23)
-	G8(Y2, Y3, Y0, Y1, 224, 120, 14, 18)
-	G8(Y1, Y2, Y3, Y0, 384, 124, 20, 12)
-
-	H8(Y0, Y1, Y2, Y3, 160, 128, 4, 28)
-	H8(Y3, Y0, Y1, Y2, 256, 132, 11, 21)
-	H8(Y2, Y3, Y0, Y1, 352, 136, 16, 16)
-	H8(Y1, Y2, Y3, Y0, 448, 140, 23, 9)
-	H8(Y0, Y1, Y2, Y3, 32, 144, 4, 28)
-	H8(Y3, Y0, Y1, Y2, 128, 148, 11, 21)
-	H8(Y2, Y3, Y0, Y1, 224, 152, 16, 16)
-	H8(Y1, Y2, Y3, Y0, 320, 156, 23, 9)
-	H8(Y0, Y1, Y2, Y3, 416, 160, 4, 28)
-	H8(Y3, Y0, Y1, Y2, 0, 164, 11, 21)
-	H8(Y2, Y3, Y0, Y1, 96, 168, 16, 16)
-	H8(Y1, Y2, Y3, Y0, 192, 172, 23, 9)
-	H8(Y0, Y1, Y2, Y3, 288, 176, 4, 28)
-	H8(Y3, Y0, Y1, Y2, 384, 180, 11, 21)
-	H8(Y2, Y3, Y0, Y1, 480, 184, 16, 16)
-	H8(Y1, Y2, Y3, Y0, 64, 188, 23, 9)
-
-	I8(Y0, Y1, Y2, Y3, 0, 192, 6, 26)
-	I8(Y3, Y0, Y1, Y2, 224, 196, 10, 22)
-	I8(Y2, Y3, Y0, Y1, 448, 200, 15, 17)
-	I8(Y1, Y2, Y3, Y0, 160, 204, 21, 11)
-	I8(Y0, Y1, Y2, Y3, 384, 208, 6, 26)
-	I8(Y3, Y0, Y1, Y2, 96, 212, 10, 22)
-	I8(Y2, Y3, Y0, Y1, 320, 216, 15, 17)
-	I8(Y1, Y2, Y3, Y0, 32, 220, 21, 11)
-	I8(Y0, Y1, Y2, Y3, 256, 224, 6, 26)
-	I8(Y3, Y0, Y1, Y2, 480, 228, 10, 22)
-	I8(Y2, Y3, Y0, Y1, 192, 232, 15, 17)
-	I8(Y1, Y2, Y3, Y0, 416, 236, 21, 11)
-	I8(Y0, Y1, Y2, Y3, 128, 240, 6, 26)
-	I8(Y3, Y0, Y1, Y2, 352, 244, 10, 22)
-	I8(Y2, Y3, Y0, Y1, 64, 248, 15, 17)
-	I8(Y1, Y2, Y3, Y0, 288, 252, 21, 11)
-
-	VPADDD  0(DI), Y0, Y0
-	VPADDD  64(DI), Y1, Y1
-	VPADDD  128(DI), Y2, Y2
-	VPADDD  192(DI), Y3, Y3
-	VMOVDQU Y0, 0(DI)
-	VMOVDQU Y1, 64(DI)
-	VMOVDQU Y2, 128(DI)
-	VMOVDQU Y3, 192(DI)
-	ADDQ    $64, CX
-	CMPQ    CX, DX
-	JB      next8
+nextTwice:
+	WORDS8(SI, 0, R9)
+	WORDS8(SI, 32, R9)
+	WORDS8(R11, 0, R10)
+	WORDS8(R11, 32, R10)
+	STATE8(DI, Y0, Y1, Y2, Y3)
+	STATE8(R12, Y4, Y5, Y6, Y7)
+	STEPS8(TWICE)
+	KEEP8(DI, Y0, Y1, Y2, Y3)
+	KEEP8(R12, Y4, Y5, Y6, Y7)
+	ADDQ $64, CX
+	CMPQ CX, DX
+	JB   nextTwice
 	VZEROUPPER
 	RET

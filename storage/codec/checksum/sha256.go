@@ -19,7 +19,7 @@ func SHA256Each(sums [][sha256.Size]byte, messages [][]byte) {
 
 // sha256Together hashes up to lanesMax messages of the same length in lanes.
 func sha256Together(sums [][sha256.Size]byte, messages [][]byte) {
-	var state [8][lanesMax]uint32
+	var state laneStates
 	for i, v := range [8]uint32{0x6a09e667, 0xbb67ae85, 0x3c6ef372, 0xa54ff53a, 0x510e527f, 0x9b05688c, 0x1f83d9ab, 0x5be0cd19} {
 		for lane := range state[i] {
 			state[i][lane] = v
@@ -36,7 +36,7 @@ func sha256Together(sums [][sha256.Size]byte, messages [][]byte) {
 	for off := 0; off < whole; {
 		n := min(whole-off, laneBlocksMax*sha256.BlockSize)
 		point(func(i int) []byte { return messages[i][off:] })
-		sha256Lanes(&state, &from, n/sha256.BlockSize)
+		sha256Lanes(&state, &from, len(messages), n/sha256.BlockSize)
 		off += n
 	}
 	// The rest of the message, a one bit, zeros and the length in bits: one or two blocks.
@@ -48,7 +48,7 @@ func sha256Together(sums [][sha256.Size]byte, messages [][]byte) {
 		binary.BigEndian.PutUint64(ends[i][blocks*sha256.BlockSize-8:], uint64(size)*8)
 	}
 	point(func(i int) []byte { return ends[i][:] })
-	sha256Lanes(&state, &from, blocks)
+	sha256Lanes(&state, &from, len(messages), blocks)
 	for i := range messages {
 		for j := range state {
 			binary.BigEndian.PutUint32(sums[i][4*j:], state[j][i])

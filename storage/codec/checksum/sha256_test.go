@@ -10,7 +10,7 @@ import (
 
 // TestSHA256Each checks that every hash matches crypto/sha256, for any number and length of messages.
 func TestSHA256Each(t *testing.T) {
-	for _, n := range []int{0, 1, 7, 8, 15, 16, 17, 40} {
+	for _, n := range []int{0, 1, 2, 3, 7, 8, 9, 15, 16, 17, 40} {
 		for _, size := range []int{0, 1, 55, 56, 63, 64, 65, 119, 120, 1000, 65536, 65537, 200_000} {
 			messages, sums := make([][]byte, n), make([][sha256.Size]byte, n)
 			for i := range messages {
@@ -28,7 +28,7 @@ func TestSHA256Each(t *testing.T) {
 
 // BenchmarkSHA256Each hashes chunks of 64 KiB, the size in which clients sign them.
 func BenchmarkSHA256Each(b *testing.B) {
-	for _, n := range []int{1, 7, 8, 16} {
+	for _, n := range []int{1, 2, 8, 9, 16} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			messages, sums := make([][]byte, n), make([][sha256.Size]byte, n)
 			for i := range messages {

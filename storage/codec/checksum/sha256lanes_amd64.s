@@ -1,7 +1,9 @@
+//go:build !purego
+
 #include "textflag.h"
 #include "lanes_amd64.h"
 
-// SHA-256 of 16 messages side by side (FIPS 180-4), with AVX-512.
+// SHA-256 of several messages side by side (FIPS 180-4).
 
 // The constants of the 64 rounds: the first 32 bits behind the point of the cube roots of the first 64 primes.
 
@@ -44,7 +46,7 @@ DATA sha256Turn<>+0(SB)/8, $0x0405060700010203
 DATA sha256Turn<>+8(SB)/8, $0x0c0d0e0f08090a0b
 GLOBL sha256Turn<>(SB), (NOPTR+RODATA), $16
 
-// Z0 to Z7 are a to h, Z16 to Z31 the last 16 words of the schedule; Z8 to Z11 are scratch, Z15 turns words.
+// AVX-512, 16 lanes. Z0 to Z7 are a to h, Z16 to Z31 the last 16 words of the schedule; Z8 to Z11 are scratch, Z15 turns words.
 
 // MIX256 is x rotated by three amounts, xored, in Z8.
 #define MIX256(x, r0, r1, r2) \
@@ -87,8 +89,8 @@ GLOBL sha256Turn<>(SB), (NOPTR+RODATA), $16
 	LOAD16(from, row);    \
 	VPSHUFB Z15, row, row
 
-// func sha256Lanes(state *[8][16]uint32, from *[16]*byte, blocks int)
-TEXT ·sha256Lanes(SB), NOSPLIT, $0-24
+// func sha256Lanes16(state *laneStates, from *[16]*byte, blocks int)
+TEXT ·sha256Lanes16(SB), NOSPLIT, $0-24
 	MOVQ            state+0(FP), DI
 	MOVQ            from+8(FP), SI
 	MOVQ            blocks+16(FP), DX
@@ -264,4 +266,90 @@ next:
 	CMPQ      CX, DX
 	JB        next
 	VZEROUPPER
+	RET
+
+// Two messages with the SHA instructions. X1 and X2 are the state of the first one, and X3 to X6 its last 16 words of the schedule.
+// X7, X8 and X9 to X12 are the same for the second one. X0 and X13 are scratch, X14 turns words.
+
+// TAKE2 reads four words of each message.
+#define TAKE2(at, first, second) \
+	MOVOU  at(SI), first;  \
+	MOVOU  at(BX), second; \
+	PSHUFB X14, first;     \
+	PSHUFB X14, second
+
+// FOUR does four rounds of one message.
+#define FOUR(constants, abef, cdgh, words) \
+	MOVOU       constants(AX), X0; \
+	PADDD       words, X0;         \
+	SHA256RNDS2 X0, abef, cdgh;    \
+	PSHUFD      $0x0e, X0, X0;     \
+	SHA256RNDS2 X0, cdgh, abef
+
+#define ROUNDS2(constants, first, second) \
+	FOUR(constants, X1, X2, first); \
+	FOUR(constants, X7, X8, second)
+
+// NEXT4 makes four words of the schedule in place of those 16 before. w12, w8 and w4 begin that many words before them.
+#define NEXT4(words, w12, w8, w4) \
+	SHA256MSG1 w12, words;  \
+	MOVO       w4, X13;     \
+	PALIGNR    $4, w8, X13; \
+	PADDD      X13, words;  \
+	SHA256MSG2 w4, words
+
+// SIXTEEN2 does 16 rounds of both messages, and makes the words for the next 16.
+#define SIXTEEN2(k0, k1, k2, k3) \
+	ROUNDS2(k0, X3, X9);      \
+	NEXT4(X3, X4, X5, X6);    \
+	NEXT4(X9, X10, X11, X12); \
+	ROUNDS2(k1, X4, X10);     \
+	NEXT4(X4, X5, X6, X3);    \
+	NEXT4(X10, X11, X12, X9); \
+	ROUNDS2(k2, X5, X11);     \
+	NEXT4(X5, X6, X3, X4);    \
+	NEXT4(X11, X12, X9, X10); \
+	ROUNDS2(k3, X6, X12);     \
+	NEXT4(X6, X3, X4, X5);    \
+	NEXT4(X12, X9, X10, X11)
+
+// KEEP2 adds the state before the block, and stores the result.
+#define KEEP2(at, state) \
+	MOVOU at(DI), X13; \
+	PADDD X13, state;  \
+	MOVOU state, at(DI)
+
+// func sha256Pair(state *[2][8]uint32, first, second *byte, blocks int)
+TEXT ·sha256Pair(SB), NOSPLIT, $0-32
+	MOVQ  state+0(FP), DI
+	MOVQ  first+8(FP), SI
+	MOVQ  second+16(FP), BX
+	MOVQ  blocks+24(FP), DX
+	LEAQ  sha256K<>(SB), AX
+	MOVOU sha256Turn<>(SB), X14
+	MOVOU 0(DI), X1
+	MOVOU 16(DI), X2
+	MOVOU 32(DI), X7
+	MOVOU 48(DI), X8
+
+next2:
+	TAKE2(0, X3, X9)
+	TAKE2(16, X4, X10)
+	TAKE2(32, X5, X11)
+	TAKE2(48, X6, X12)
+	SIXTEEN2(0, 16, 32, 48)
+	SIXTEEN2(64, 80, 96, 112)
+	SIXTEEN2(128, 144, 160, 176)
+	ROUNDS2(192, X3, X9)
+	ROUNDS2(208, X4, X10)
+	ROUNDS2(224, X5, X11)
+	ROUNDS2(240, X6, X12)
+	KEEP2(0, X1)
+	KEEP2(16, X2)
+	KEEP2(32, X7)
+	KEEP2(48, X8)
+	ADDQ $64, SI
+	ADDQ $64, BX
+	DECQ DX
+	JNZ  next2
 	RET

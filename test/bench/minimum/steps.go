@@ -36,11 +36,15 @@ const (
 // cost returns the CPU time of step in microseconds, in the fastest of several rounds. The first error of step is kept
 // in err.
 func cost(err *error, step func(call int) error) float64 {
+	return costOn(unix.CLOCK_THREAD_CPUTIME_ID, err, step)
+}
+
+func costOn(clock int32, err *error, step func(call int) error) float64 {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	now := func() time.Duration {
 		var t unix.Timespec
-		_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) // every Linux has this clock
+		_ = unix.ClockGettime(clock, &t) // every Linux has these clocks
 		return time.Duration(t.Nano())
 	}
 	best := time.Duration(math.MaxInt64)
@@ -75,12 +79,13 @@ func (c *costs) hashes(data []byte) (err error) {
 		return nil
 	})
 	md5 := func(uploads int) float64 {
-		var all checksum.MD5s
-		hashes := make([]*checksum.MD5, uploads)
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // free cores would be used instead of lanes
+		var all checksum.Digests
+		hashes := make([]*checksum.Digest, uploads)
 		for i := range hashes {
-			hashes[i] = all.New(math.MaxInt64)
+			hashes[i] = all.New(math.MaxInt64, false)
 		}
-		return cost(&err, func(int) error {
+		return costOn(unix.CLOCK_PROCESS_CPUTIME_ID, &err, func(int) error { // other goroutines compute the hashes
 			for i, h := range hashes {
 				h.Add(data[i*mib/uploads:][:mib/uploads])
 			}
