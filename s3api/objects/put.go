@@ -107,7 +107,7 @@ func (s *Store) storeBody(ctx context.Context, to target, body io.Reader, late L
 	}
 	var sum etag
 	if needsMD5 || later.Verify != nil {
-		sum = etag{s.digests.New(size, later.SHA256)}
+		sum = etag{s.hashes.New(size, later.SHA256)}
 		defer sum.Release()
 		s.hashed.Add(size)
 	}

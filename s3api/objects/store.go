@@ -85,7 +85,7 @@ type Store struct {
 	buckets   bucketCache
 	decoded   decodedBuckets
 	accesses  accesses
-	digests   checksum.Digests
+	hashes    checksum.Digests
 	hashed    atomic.Int64 // see BytesHashed
 	retrieved retrieved
 	pending   atomic.Pointer[map[pendingBucket]int] // used by FinishBuckets: how often it has found each one
@@ -113,7 +113,7 @@ func New(cfg Config) *Store {
 	}
 	s := &Store{cfg: cfg, retrieved: newRetrieved()}
 	s.buckets.byName.bytesMax, s.decoded.byName.bytesMax = cfg.CacheBytes/4, cfg.CacheBytes/4*3
-	s.digests.Standard = cfg.StandardHashes
+	s.hashes.Standard = cfg.StandardHashes
 	return s
 }
 

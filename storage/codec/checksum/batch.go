@@ -12,7 +12,6 @@ type laneStates [wordsMax][lanesMax]uint32
 // batch contains the digests that one goroutine advances together.
 type batch struct {
 	n     int
-	thin  bool // it is not full
 	lanes [lanesMax]lane
 }
 

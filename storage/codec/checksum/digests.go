@@ -95,7 +95,6 @@ func (s *Digests) takeLocked() (b batch) {
 		return b
 	}
 	b.n = min(width, len(s.waiting))
-	b.thin = b.n < width
 	for i, d := range s.waiting[:b.n] {
 		b.lanes[i] = lane{digest: d, piece: d.queue[0]}
 		d.busy = true
@@ -129,9 +128,6 @@ func (s *Digests) startLocked() {
 func (s *Digests) work(b batch) {
 	for b.n > 0 {
 		b.step()
-		if b.thin {
-			runtime.Gosched() // other bodies may have data, and only lack a core to add it
-		}
 		s.mu.Lock()
 		s.returnLocked(&b)
 		b = s.takeLocked()
