@@ -59,7 +59,7 @@ func (c *client) replica() *store {
 	}
 	config := s.storeConfig
 	config.setup = setup{layout: layouts()[0]}
-	config.slot += 2 // after those of cairn and its peer
+	config.slot += slots // after those of cairn and its peers
 	s.replica, c.err = openStore(s.ctx, config)
 	if c.err != nil {
 		return nil

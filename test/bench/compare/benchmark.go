@@ -19,17 +19,22 @@ import (
 // maxWarmUp limits the warm-up of a row, which otherwise takes a fifth of a run.
 const maxWarmUp = 500 * time.Millisecond
 
-// benchmark compares cairn, in slot 0, with its peer, in slot 1. Both run during all rows of a group, so that they can take
-// turns without a restart.
+// slots is the largest number of stores: cairn, MinIO and another cairn.
+const slots = 3
+
+// benchmark compares cairn, in slot 0, with its peers, in the following slots. All run during all rows of a group, so that
+// they can take turns without a restart.
 type benchmark struct {
 	method
-	peerName     string
-	spaceBytes   float64 // that the stores may write before they are replaced
+	peers        []string // their names
+	encrypted    []string // the layouts in which MinIO is also measured with encryption
+	avx512       bool     // the stores can use it
+	spaceBytes   float64  // that the stores may write before they are replaced
 	open         func(slot int, s setup) (*store, error)
 	table, saved io.Writer
 
-	stores    [2]*store
-	openErrs  [2]error // a store that has not started gets no second try in its group
+	stores    [slots]*store
+	openErrs  [slots]error // a store that has not started gets no second try in its group
 	failedRow bool
 }
 
@@ -51,43 +56,81 @@ func (b *benchmark) run(ctx context.Context, plan []group) error {
 }
 
 func (b *benchmark) runGroup(ctx context.Context, g group) error {
-	b.openErrs = [2]error{}
+	b.openErrs = [slots]error{}
 	for _, r := range g.rows {
-		if r.onlyCairn && b.peerName == againstMinIO {
+		sides := b.sidesOf(g.layout, r)
+		if len(sides) == 1 {
 			continue
 		}
 		if err := b.closeSpentStores(); err != nil {
 			return err
 		}
-		b.openStores(g.setup, r)
-		measured := b.compare(g.layout, r)
+		b.openStores(g.setup, sides)
+		results := b.compare(g.layout, r, sides)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		b.failedRow = b.failedRow || measured.failure() != ""
-		if _, err := io.WriteString(b.table, detailsLine(measured)); err != nil {
-			return err
-		}
-		if err := json.NewEncoder(b.saved).Encode(measured); err != nil {
-			return err
+		for _, measured := range results {
+			if err := b.publish(measured); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// openStores starts the stores that a row needs and that do not run yet.
-func (b *benchmark) openStores(s setup, r row) {
+func (b *benchmark) publish(measured result) error {
+	b.failedRow = b.failedRow || measured.failure() != ""
+	if _, err := io.WriteString(b.table, detailsLine(measured)); err != nil {
+		return err
+	}
+	return json.NewEncoder(b.saved).Encode(measured)
+}
+
+// sidesOf returns cairn's side of a row, followed by those that it is compared with. They have no stores yet.
+func (b *benchmark) sidesOf(l layout, r row) []*side {
+	clients := r.clients
+	if r.forEachNode {
+		clients *= l.nodes
+	}
+	var sides []*side
+	add := func(name string, slot int, w workload) {
+		sides = append(sides, &side{name: name, slot: slot, workload: w, clients: clients})
+	}
+	add("cairn", 0, r.workload)
+	if r.standard != nil {
+		add(againstStandard, 0, r.standard)
+		return sides
+	}
+	for i, peer := range b.peers {
+		if r.onlyCairn && peer == againstMinIO {
+			continue
+		}
+		add(peer, i+1, r.workload)
+		if peer == againstMinIO && r.encrypted != nil && slices.Contains(b.encrypted, l.name) {
+			add(againstEncrypted, i+1, r.encrypted)
+		}
+	}
+	return sides
+}
+
+// openStores gives each side its store, and starts those that do not run yet.
+func (b *benchmark) openStores(s setup, sides []*side) {
 	var opening sync.WaitGroup
-	for slot := range b.stores {
-		needed := slot == 0 || r.standard == nil
+	for slot := range slots {
+		needed := slices.ContainsFunc(sides, func(s *side) bool { return s.slot == slot })
 		if needed && b.stores[slot] == nil && b.openErrs[slot] == nil {
 			opening.Go(func() { b.stores[slot], b.openErrs[slot] = b.open(slot, s) })
 		}
 	}
 	opening.Wait()
+	for _, s := range sides {
+		s.store, s.err = b.stores[s.slot], b.openErrs[s.slot]
+		s.idle = slices.DeleteFunc(slices.Clone(b.stores[:]), func(other *store) bool { return other == nil || other == s.store })
+	}
 }
 
-// closeSpentStores closes a store that has lost a node, and both if they have used up their space.
+// closeSpentStores closes a store that has lost a node, and all if they have used up their space.
 func (b *benchmark) closeSpentStores() error {
 	written := 0.0
 	for slot, s := range b.stores {
@@ -109,7 +152,7 @@ func (b *benchmark) closeSpentStores() error {
 }
 
 func (b *benchmark) closeStores() error {
-	var errs [2]error
+	var errs [slots]error
 	var closing sync.WaitGroup
 	for slot := range b.stores {
 		closing.Go(func() { errs[slot] = b.closeStore(slot) })
@@ -127,37 +170,43 @@ func (b *benchmark) closeStore(slot int) error {
 	return s.close()
 }
 
-func (b *benchmark) newSide(slot int, w workload, clients int) *side {
-	return &side{store: b.stores[slot], idle: b.stores[1-slot], err: b.openErrs[slot], workload: w, clients: clients}
+// prepare prepares the stores at the same time, but the sides of one store in turn, because they share its fixtures.
+func prepare(sides []*side) {
+	var preparing sync.WaitGroup
+	for slot := range slots {
+		preparing.Go(func() {
+			for _, s := range sides {
+				if s.slot == slot {
+					s.prepare()
+				}
+			}
+		})
+	}
+	preparing.Wait()
 }
 
-// compare measures a row on both sides in turn.
-func (b *benchmark) compare(l layout, r row) result {
-	own, peer, against := b.newSide(0, r.workload, r.clients), b.newSide(1, r.workload, r.clients), b.peerName
-	if r.standard != nil {
-		peer, against = b.newSide(0, r.standard, r.clients), againstStandard
-		own.prepare() // the fixtures of one store are not for concurrent use
-		peer.prepare()
-	} else {
-		var preparing sync.WaitGroup
-		preparing.Go(own.prepare)
-		preparing.Go(peer.prepare)
-		preparing.Wait()
-	}
-
-	order, names := []*side{own, peer}, map[*side]string{own: "cairn", peer: against}
+// compare measures a row on all sides in turn, and returns the comparisons of the first side with each other one.
+func (b *benchmark) compare(l layout, r row, sides []*side) []result {
+	prepare(sides)
+	order := slices.Clone(sides)
 	for run := range b.runs {
 		for _, s := range order {
 			profile := ""
 			if run == 0 {
 				s.warmUp(min(b.length/5, maxWarmUp))
-				profile = b.profileFile(l.name, r.name, names[s])
+				profile = b.profileFile(l.name, r.name, s.name)
 			}
 			s.run(b.length, profile)
 		}
-		slices.Reverse(order) // no side always inherits the disk from the other
+		slices.Reverse(order) // no side always inherits the disk from the same other one
 	}
-	return result{Layout: l.name, Row: r.name, Against: against, Seconds: b.length.Seconds(), Own: b.outcome(own), Peer: b.outcome(peer)}
+	common := result{AVX512: b.avx512, Layout: l.name, Row: r.name, Bytes: r.bytes, Seconds: b.length.Seconds(), Own: b.outcome(sides[0])}
+	var results []result
+	for _, peer := range sides[1:] {
+		common.Against, common.Peer = peer.name, b.outcome(peer)
+		results = append(results, common)
+	}
+	return results
 }
 
 func (b *benchmark) profileFile(words ...string) string {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -38,6 +39,7 @@ func (m *memoryServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		m.objects[r.URL.Path], body = object, nil
 		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(object)))
+		w.Header().Set(encryptionHeader, r.Header.Get(encryptionHeader))
 	}
 	if m.fault != nil {
 		body = m.fault(w, r, body)
@@ -46,19 +48,19 @@ func (m *memoryServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(body) // the client hangs up after wrong bytes
 }
 
-// trial is a benchmark of two memory servers, in which each client makes one request in each run.
+// trial is a benchmark of memory servers, in which each client makes one request in each run.
 type trial struct {
 	benchmark
 	table, saved bytes.Buffer
 	peer         memoryServer
-	opened       [2]int
+	opened       [slots]int
 }
 
 func newTrial(t *testing.T) *trial {
 	tr, objects := &trial{}, newContent()
 	tr.peer.objects = map[string][]byte{}
-	servers := []*memoryServer{{objects: map[string][]byte{}}, &tr.peer}
-	tr.benchmark = benchmark{runs: 3, length: time.Nanosecond, peerName: againstMinIO, table: &tr.table, saved: &tr.saved}
+	servers := []*memoryServer{{objects: map[string][]byte{}}, &tr.peer, {objects: map[string][]byte{}}}
+	tr.benchmark = benchmark{runs: 3, length: time.Nanosecond, peers: []string{againstMinIO}, table: &tr.table, saved: &tr.saved}
 	tr.open = func(slot int, s setup) (*store, error) {
 		tr.opened[slot]++
 		server := httptest.NewServer(servers[slot])
@@ -75,10 +77,15 @@ func newTrial(t *testing.T) *trial {
 	return tr
 }
 
-func (tr *trial) measure(t *testing.T, rows ...row) (results []result, runErr error) {
-	runErr = tr.run(t.Context(), []group{{setup{layout: layouts()[0]}, rows}})
+func (tr *trial) measureIn(t *testing.T, l layout, rows ...row) (results []result, runErr error) {
+	runErr = tr.run(t.Context(), []group{{setup{layout: l}, rows}})
 	results, err := parseResults(tr.saved.Bytes())
 	testkit.Must(t, err)
+	return results, runErr
+}
+
+func (tr *trial) measure(t *testing.T, rows ...row) (results []result, runErr error) {
+	results, runErr = tr.measureIn(t, layouts()[0], rows...)
 	if len(results) != len(rows) {
 		t.Fatalf("%d rows have %d results: %v", len(rows), len(results), runErr)
 	}
@@ -113,7 +120,7 @@ func TestWrongResponseOfThePeerFailsOnlyItsRow(t *testing.T) {
 			if second := results[1]; second.failure() != "" || len(second.Peer.Samples) != 2 {
 				t.Errorf("the second row is %+v, want two runs of both", second)
 			}
-			if !strings.Contains(tr.table.String(), "MinIO failed: GET") || tr.opened != [2]int{1, 1} {
+			if !strings.Contains(tr.table.String(), "MinIO failed: GET") || tr.opened != [slots]int{1, 1} {
 				t.Errorf("the stores were opened %v times, want once, and the failure in the table:\n%s", tr.opened, &tr.table)
 			}
 		})
@@ -137,7 +144,7 @@ func TestBrokenPeerIsReplacedForTheNextRow(t *testing.T) {
 		return body
 	}
 	results, _ := tr.measure(t, newRow("first", 1, puts(512, request{})), newRow("second", 1, puts(512, request{})))
-	if !strings.Contains(results[0].Peer.Error, "the ETag is wrong") || results[1].failure() != "" || tr.opened != [2]int{1, 2} {
+	if !strings.Contains(results[0].Peer.Error, "the ETag is wrong") || results[1].failure() != "" || tr.opened != [slots]int{1, 2} {
 		t.Errorf("the stores were opened %v times, want a new peer after its wrong ETag:\n%s", tr.opened, &tr.table)
 	}
 }
@@ -176,6 +183,139 @@ func TestServersTakeTurnsAndEachRowIsPrintedBeforeTheNext(t *testing.T) {
 	_, _ = tr.measure(t, newRow("first", 1, first), newRow("second", 1, second))
 	if !slices.Equal(slots, []int{0, 1, 1, 0, 0, 1}) || !slices.Equal(numbers, []int{0, 0, 1, 1, 2, 2}) {
 		t.Errorf("the stores %v ran the operations %v", slots, numbers)
+	}
+}
+
+func TestAllPeersAreComparedWithTheSameRunsOfCairn(t *testing.T) {
+	tr := newTrial(t)
+	tr.runs, tr.peers, tr.encrypted = 2, []string{againstMinIO, againstPrevious}, []string{oneDrive}
+	var turns []string
+	r := largeRow("PUT", 1, func(put request) workload {
+		return func(*client) job {
+			return job{batch: 1, op: func(c *client, _ int) { turns = append(turns, fmt.Sprint(c.store.slot, put.header[encryptionHeader])) }}
+		}
+	})
+	results, err := tr.measureIn(t, layouts()[0], r)
+	testkit.Must(t, err)
+	if got, want := strings.Join(turns, " "), "0 1 1AES256 2 2 1AES256 1 0"; got != want || tr.opened != [slots]int{1, 1, 1} {
+		t.Errorf("the turns are %q, want %q; the stores were opened %v times, want once", got, want, tr.opened)
+	}
+	var peers []string
+	for _, r := range results {
+		peers = append(peers, r.Against)
+	}
+	if want := []string{againstMinIO, againstEncrypted, againstPrevious}; !slices.Equal(peers, want) {
+		t.Errorf("the results are against %q, want %q", peers, want)
+	}
+	if sides := tr.sidesOf(layouts()[1], r); len(sides) != 3 {
+		t.Errorf("a layout without the column for encryption has %d sides, want 3", len(sides))
+	}
+}
+
+func TestPeerThatIgnoresEncryptionFails(t *testing.T) {
+	tr := newTrial(t)
+	tr.runs = 1
+	tr.peer.fault = func(w http.ResponseWriter, _ *http.Request, body []byte) []byte {
+		w.Header().Del(encryptionHeader)
+		return body
+	}
+	results, _ := tr.measure(t, newRow("PUT", 1, puts(512, request{header: header{encryptionHeader: "AES256"}})))
+	if r := results[0]; r.Own.Error != "" || !strings.Contains(r.Peer.Error, "not encrypted") {
+		t.Errorf("the result is %+v, want only the peer's error", r)
+	}
+}
+
+// recordingCluster returns a store with three nodes, and a function that returns the nodes of all requests by method and path.
+func recordingCluster(t *testing.T) (*store, func() map[string][]int) {
+	s := &store{content: newContent(), ctx: t.Context(), dir: "/proc/sys/kernel/random"} // a few files that need no flush
+	nodes, server := map[string][]int{}, &memoryServer{objects: map[string][]byte{}}
+	server.fault = func(_ http.ResponseWriter, r *http.Request, body []byte) []byte {
+		name := r.Method + " " + r.URL.Path
+		nodes[name] = append(nodes[name], slices.Index(s.endpoints, r.Host))
+		return body
+	}
+	for range 3 {
+		node := httptest.NewServer(server)
+		t.Cleanup(node.Close)
+		s.endpoints = append(s.endpoints, node.Listener.Addr().String())
+	}
+	return s, func() map[string][]int {
+		server.mu.Lock()
+		defer server.mu.Unlock()
+		return maps.Clone(nodes)
+	}
+}
+
+func TestColdRowsReadEachObjectOnlyAsOftenAsTheySayThroughOneNode(t *testing.T) {
+	const objects, runs = 5, 2
+	for earlierReads := range 2 {
+		s, requests := recordingCluster(t)
+		c := newClient(s, 0)
+		j := coldGets(512, objects, earlierReads, request{})(c)
+		for run := range runs {
+			j.renew(c)
+			for i := range j.batch {
+				j.op(c, run*j.batch+i)
+			}
+		}
+		c.disconnect()
+		testkit.Must(t, c.err)
+		read := 0
+		for name, nodes := range requests() {
+			if !strings.HasPrefix(name, "GET") {
+				continue
+			}
+			read++
+			if len(nodes) != earlierReads+1 || nodes[0] != nodes[earlierReads] {
+				t.Errorf("%s used the nodes %v, want %d times the same", name, nodes, earlierReads+1)
+			}
+		}
+		if read != objects*runs {
+			t.Errorf("%d objects were read, want %d", read, objects*runs)
+		}
+	}
+}
+
+func TestEachNodeKeepsItsShareOfTheUploads(t *testing.T) {
+	r := row{clients: 2, forEachNode: true, workload: pinnedPuts(512, request{})}
+	s, requests := recordingCluster(t)
+	clients := newClients(s, (&benchmark{}).sidesOf(layouts()[2], r)[0].clients)
+	defer disconnectAll(clients)
+	op := r.workload(clients[0]).op
+	for i, c := range clients {
+		op(c, i)
+		op(c, i)
+		testkit.Must(t, c.err)
+	}
+	var shares [3]int
+	for name, nodes := range requests() {
+		shares[nodes[0]]++
+		if nodes[0] != nodes[1] {
+			t.Errorf("%s used the nodes %v, want one", name, nodes)
+		}
+	}
+	if shares != [3]int{2, 2, 2} {
+		t.Errorf("the nodes have %v clients, want two each", shares)
+	}
+}
+
+func TestSwitchHidesAVX512FromEveryProduct(t *testing.T) {
+	for _, p := range []product{cairn{}, minio{}} {
+		for _, hidden := range []bool{false, true} {
+			s := &store{product: p, content: newContent(), noAVX512: hidden}
+			if got := slices.Contains(s.command().Env, withoutAVX512); got != hidden {
+				t.Errorf("%T: AVX-512 is hidden: %v, want %v", p, got, hidden)
+			}
+		}
+	}
+}
+
+func TestPeersWithTheSameNameAreRefused(t *testing.T) {
+	if names, err := peerNames([]string{"bin/minio", "bin/cairn-last"}); err != nil || len(names) != 2 {
+		t.Errorf("MinIO and a cairn give %q and the error %v", names, err)
+	}
+	if _, err := peerNames([]string{"bin/cairn-a", "bin/cairn-b"}); err == nil {
+		t.Error("two cairns are accepted, although one's results would replace the other's")
 	}
 }
 

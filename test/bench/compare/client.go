@@ -186,6 +186,9 @@ func (c *client) put(r request) http.Header {
 	h := c.do(r).header
 	opaqueETag := r.header[encryptionHeader] == "aws:kms" || r.header[encryptionHeader+"-customer-key"] != ""
 	c.require(opaqueETag || h.Get("Etag") == `"`+r.body.md5+`"`, "the ETag is wrong")
+	if asked := r.header[encryptionHeader]; asked != "" {
+		c.require(h.Get(encryptionHeader) == asked, "the object is not encrypted")
+	}
 	if r.hasTrailer() {
 		c.require(h.Get("X-Amz-Checksum-"+r.framing) == r.body.chunked().trailers[r.framing], "the checksum is wrong")
 	}

@@ -17,6 +17,7 @@ import (
 const (
 	kib = 1 << 10
 	mib = 1 << 20
+	gib = 1 << 30
 
 	// period is the number of bytes after which the content repeats. It is small enough for the processor's cache, which makes
 	// comparing cheap, and large enough that objects of 1 MiB do not compress. It is a prime, so that no two stripes are equal.

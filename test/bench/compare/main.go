@@ -1,6 +1,6 @@
 //go:build linux
 
-// Command compare measures cairn beside MinIO or another cairn in about a hundred kinds of requests, and turns the results
+// Command compare measures cairn beside MinIO and another cairn in about a hundred kinds of requests, and turns the results
 // into the tables of docs/reference/benchmarks.md. Measuring needs root. test/bench/README.md describes the rows.
 //
 //	make bench MINIO=/path/to/minio ARGS='--set headline --results results.jsonl'
@@ -17,10 +17,13 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/alecthomas/kong"
+	"golang.org/x/sys/cpu"
 )
 
 type commands struct {
@@ -32,7 +35,8 @@ type commands struct {
 func main() {
 	log.SetFlags(0)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := kong.Parse(&commands{}, kong.BindTo(ctx, (*context.Context)(nil))).Run()
+	names := kong.Vars{"layouts": strings.Join([]string{oneDrive, sixDrives, threeNodes, sixNodes}, ",")}
+	err := kong.Parse(&commands{}, names, kong.BindTo(ctx, (*context.Context)(nil))).Run()
 	stop()
 	if exit, isChild := errors.AsType[*exec.ExitError](err); isChild {
 		os.Exit(exit.ExitCode()) // the isolated copy of this command has printed the reason
@@ -44,7 +48,9 @@ func main() {
 
 type runCmd struct {
 	Cairn     string        `required:"" type:"existingfile" help:"Binary of cairn."`
-	Peer      string        `required:"" type:"existingfile" help:"Binary of another cairn, or of MinIO if its name begins with minio."`
+	Peer      []string      `required:"" type:"existingfile" help:"Binary of MinIO if its name begins with minio, or of cairn. Repeatable."`
+	Encrypted []string      `enum:"${layouts}" default:"one-drive" help:"Layouts with a column for MinIO with encryption."`
+	NoAVX512  bool          `name:"no-avx512" help:"Hide AVX-512 from the stores."`
 	Selection selection     `embed:""`
 	Runs      int           `default:"3" help:"Runs of each row on each server."`
 	Time      time.Duration `default:"5s" help:"Length of a run."`
@@ -62,6 +68,10 @@ func (r *runCmd) Run(ctx context.Context) (err error) {
 	}
 	if r.Runs < 1 || r.Time <= 0 {
 		return errors.New("--runs and --time must be positive")
+	}
+	peers, err := peerNames(r.Peer)
+	if err != nil {
+		return err
 	}
 	if !r.Isolated {
 		return isolate(ctx)
@@ -81,18 +91,34 @@ func (r *runCmd) Run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, saved.Close()) }()
 
-	binaries, objects := [2]string{r.Cairn, r.Peer}, newContent()
+	binaries, objects := append([]string{r.Cairn}, r.Peer...), newContent()
 	b := benchmark{
 		runs: r.Runs, length: r.Time, profiles: r.Profiles,
-		peerName:   productOf(r.Peer).peerName(),
+		peers:      peers,
+		encrypted:  r.Encrypted,
+		avx512:     cpu.X86.HasAVX512F && !r.NoAVX512,
 		spaceBytes: r.SpaceGB * 1e9,
 		table:      os.Stdout,
 		saved:      saved,
 		open: func(slot int, s setup) (*store, error) {
-			return openStore(ctx, storeConfig{setup: s, binary: binaries[slot], parent: r.Dir, slot: slot, content: objects})
+			config := storeConfig{setup: s, binary: binaries[slot], parent: r.Dir, slot: slot, content: objects, noAVX512: r.NoAVX512}
+			return openStore(ctx, config)
 		},
 	}
 	return b.run(ctx, plan)
+}
+
+// peerNames returns the names under which the results of the binaries are saved.
+func peerNames(binaries []string) ([]string, error) {
+	var names []string
+	for _, binary := range binaries {
+		name := productOf(binary).peerName()
+		if slices.Contains(names, name) {
+			return nil, errors.New("--peer can name one MinIO and one cairn; use a second run for another binary")
+		}
+		names = append(names, name)
+	}
+	return names, nil
 }
 
 type listCmd struct {

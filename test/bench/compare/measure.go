@@ -24,8 +24,8 @@ type job struct {
 
 	batch     int             // the number of operations in a run
 	before    func(c *client) // prepares a batch, and is not measured
-	coldBytes int             // that an operation must read from the disk. A run then repeats batches for its length
-	renew     func(c *client) // stores new objects for a run, which then has only one batch. It is neither measured nor profiled
+	coldBytes int             // that an operation must read from the disk
+	renew     func(c *client) // stores new objects for a run. It is neither measured nor profiled
 }
 
 // method says how each row is measured.
@@ -35,15 +35,18 @@ type method struct {
 	profiles string // a directory, or nothing
 }
 
-// side is one half of a comparison: a workload on a store. After an error, it is not measured further.
+// side is one party to a comparison: a workload on a store. After an error, it is not measured further.
 type side struct {
-	store, idle *store // idle runs at the same time without requests, or is nil
-	workload    workload
-	clients     int
-	job         job
-	done        int // operations
-	samples     []sample
-	err         error
+	name     string
+	slot     int
+	store    *store
+	idle     []*store // run at the same time without requests
+	workload workload
+	clients  int
+	job      job
+	done     int // operations
+	samples  []sample
+	err      error
 }
 
 // withClient runs a step that is not measured.
@@ -70,11 +73,11 @@ func (s *side) warmUp(length time.Duration) {
 	repeatable := s.job.batch == 0 || s.job.coldBytes > 0
 	s.renew()
 	if s.err == nil && repeatable {
-		s.err = s.runBatch(length, &totals{})
+		_, s.err = s.runBatch(length)
 	}
 }
 
-// totals are those of the batches of one run.
+// totals are those of one run.
 type totals struct {
 	usage
 	elapsed   time.Duration
@@ -94,25 +97,22 @@ func (s *side) run(length time.Duration, profile string) {
 		}
 		defer func() { s.err = errors.Join(s.err, stop()) }()
 	}
+	if s.job.before != nil {
+		s.withClient(s.job.before)
+	}
+	if s.err == nil {
+		s.err = s.awaitCalm()
+	}
 	var t totals
-	repeats := s.job.coldBytes > 0 && s.job.renew == nil
-	for more := true; more && s.err == nil; more = repeats && t.elapsed < length {
-		if s.job.before != nil {
-			s.withClient(s.job.before)
-		}
-		if s.err == nil {
-			s.err = s.awaitCalm()
-		}
-		if s.err == nil {
-			s.err = s.runBatch(length, &t)
-		}
+	if s.err == nil {
+		t, s.err = s.runBatch(length)
 	}
 	if s.err == nil {
 		s.err = s.record(t)
 	}
 }
 
-// awaitCalm waits up to a second for the end of the work that earlier requests have caused in either store.
+// awaitCalm waits up to a second for the end of the work that earlier requests have caused in any store.
 func (s *side) awaitCalm() error {
 	const window, busyShare = 20 * time.Millisecond, 0.15
 	if err := s.store.flush(); err != nil {
@@ -133,13 +133,13 @@ func (s *side) awaitCalm() error {
 	return nil
 }
 
-func (s *side) runBatch(length time.Duration, t *totals) error {
+func (s *side) runBatch(length time.Duration) (t totals, err error) {
 	clients := newClients(s.store, s.clients)
 	defer disconnectAll(clients)
 	for _, c := range clients {
 		for node := range s.store.endpoints {
 			if _, err := c.connect(node); err != nil {
-				return err
+				return t, err
 			}
 		}
 	}
@@ -149,22 +149,21 @@ func (s *side) runBatch(length time.Duration, t *totals) error {
 	}
 	before, err := s.store.usage(s.idle)
 	if err != nil {
-		return err
+		return t, err
 	}
 	began := time.Now()
-	latencies, err := repeat(clients, s.job.op, s.done, limit, length)
+	t.latencies, err = repeat(clients, s.job.op, s.done, limit, length)
 	if err != nil {
-		return err
+		return t, err
 	}
-	s.done += len(latencies)
+	s.done += len(t.latencies)
 	if s.job.finish != nil {
 		s.job.finish(clients[0], s.done)
 	}
-	t.elapsed += time.Since(began)
+	t.elapsed = time.Since(began)
 	after, err := s.store.usage(s.idle)
 	t.addDifference(before, after)
-	t.latencies = append(t.latencies, latencies...)
-	return errors.Join(clients[0].err, err)
+	return t, errors.Join(clients[0].err, err)
 }
 
 func (s *side) record(t totals) error {

@@ -16,9 +16,10 @@ import (
 
 // The names of what cairn is compared with.
 const (
-	againstMinIO    = "MinIO"
-	againstPrevious = "previous cairn"
-	againstStandard = "STANDARD"
+	againstMinIO     = "MinIO"
+	againstEncrypted = "MinIO with encryption"
+	againstPrevious  = "previous cairn"
+	againstStandard  = "STANDARD"
 )
 
 // product is all that differs between cairn and MinIO. Its methods leave their errors in the client.

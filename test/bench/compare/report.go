@@ -17,13 +17,26 @@ const (
 
 // summary returns the Markdown for docs/reference/benchmarks.md.
 func summary(results []result) string {
+	var parts []string
+	for _, avx512 := range []bool{true, false} {
+		ofKind := filter(results, func(r result) bool { return r.AVX512 == avx512 })
+		parts = append(parts, processorSummary(ofKind)...)
+	}
+	return strings.Join(parts, "\n")
+}
+
+// processorSummary returns the tables for the results of one kind of processor. Headline rows alone give only one.
+func processorSummary(results []result) []string {
+	var parts []string
+	if headline := filter(results, isHeadline); len(headline) > 0 {
+		parts = append(parts, headlineTable(headline))
+	}
 	against := againstMinIO
 	if !slices.ContainsFunc(results, func(r result) bool { return r.Against == againstMinIO }) {
 		against = againstPrevious
 	}
-	compared := slices.DeleteFunc(slices.Clone(results), func(r result) bool { return r.Against != against || r.failure() != "" })
-	parts := []string{headlineTable(results)}
-	if len(compared) > 0 {
+	compared := filter(results, func(r result) bool { return r.Against == against && succeeded(r) })
+	if slices.ContainsFunc(compared, func(r result) bool { return !isHeadline(r) }) {
 		parts = append(parts, distributionTable(compared), worstTable(compared))
 	}
 	var failures string
@@ -35,61 +48,69 @@ func summary(results []result) string {
 	if failures != "" {
 		parts = append(parts, "These rows have failed, and are not counted:\n\n"+failures)
 	}
-	return strings.Join(parts, "\n")
+	return parts
 }
 
-// headlineResults returns the results of a row in the layouts in which it is a headline row.
-func headlineResults(results []result, r row, against string) []result {
-	var found []result
-	for _, layout := range r.headline {
-		if i := indexOf(results, layout, r.name, against); i >= 0 {
-			found = append(found, results[i])
-		}
-	}
-	return found
-}
+func isHeadline(r result) bool { return slices.Contains(headlines()[r.Row], r.Layout) }
 
+// headlineTable has a line for each row and layout, and a column for each peer that was measured.
 func headlineTable(results []result) string {
-	titles := []string{"Requests per second, **ratio of the rates** (of the CPU times)"}
-	for _, l := range layouts() {
-		titles = append(titles, l.title)
+	peers := slices.DeleteFunc([]string{againstMinIO, againstEncrypted, againstPrevious}, func(peer string) bool {
+		return !slices.ContainsFunc(results, func(r result) bool { return r.Against == peer })
+	})
+	caption := processorTitle(results[0].AVX512) + ": **ratio of the CPU times** (of the rates)"
+	titles := []string{caption, "Layout", "GiB per CPU second", "Requests per second"}
+	for _, peer := range peers {
+		titles = append(titles, "Against "+peer)
 	}
 	table := tableHead(titles...)
-	for _, r := range allRows() {
-		for _, against := range []string{againstMinIO, againstStandard, againstPrevious} {
-			found := headlineResults(results, r, against)
-			if len(found) == 0 {
-				continue
+	for _, row := range allRows() {
+		for _, l := range layouts() {
+			found := filter(results, func(r result) bool { return r.Row == row.name && r.Layout == l.name })
+			if len(found) > 0 {
+				table += headlineLine(found, peers)
 			}
-			cells := []string{r.name}
-			if against != againstMinIO {
-				cells[0] += ", against " + against
-			}
-			for _, l := range layouts() {
-				cells = append(cells, headlineCell(found, l))
-			}
-			table += tableLine(cells...)
 		}
 	}
 	return table
 }
 
-func headlineCell(found []result, l layout) string {
-	i := slices.IndexFunc(found, func(r result) bool { return r.Layout == l.name })
-	if i < 0 {
-		return "–"
+// headlineLine shows the results of one row in one layout. If they are from several commands, cairn's own figures are those
+// of the first column that has some.
+func headlineLine(results []result, peers []string) string {
+	const missing = "–"
+	perCPUSecond, rate := missing, missing
+	var ratios []string
+	for _, peer := range peers {
+		i := slices.IndexFunc(results, func(r result) bool { return r.Against == peer })
+		if i < 0 {
+			ratios = append(ratios, missing)
+			continue
+		}
+		r := results[i]
+		ratios = append(ratios, ratioCell(r))
+		if rate == missing && len(r.Own.Samples) > 0 {
+			rate = number(r.Own.median(rateOf))
+			if r.Bytes > 0 {
+				perCPUSecond = number(r.gibPerCPUSecond())
+			}
+		}
 	}
-	r := found[i]
-	if r.failure() != "" {
+	return tableLine(append([]string{results[0].Row, layoutTitle(results[0].Layout), perCPUSecond, rate}, ratios...)...)
+}
+
+func ratioCell(r result) string {
+	if !succeeded(r) {
 		return "failed"
 	}
-	return fmt.Sprintf("%s, **%s** (%s)", number(r.Own.median(rateOf)), number(r.rateRatio()), number(r.cpuRatio()))
+	return fmt.Sprintf("**%s** (%s)", number(r.cpuRatio()), number(r.rateRatio()))
 }
 
 func distributionTable(compared []result) string {
-	table := tableHead("Against "+compared[0].Against, "Rows", "Twice the rate or half the CPU time", "Median ratio of the rates", "Below 1.5")
+	caption := processorTitle(compared[0].AVX512) + ", against " + compared[0].Against
+	table := tableHead(caption, "Rows", "Twice the rate or half the CPU time", "Median ratio of the rates", "Below 1.5")
 	for _, l := range layouts() {
-		inLayout := slices.DeleteFunc(slices.Clone(compared), func(r result) bool { return r.Layout != l.name })
+		inLayout := filter(compared, func(r result) bool { return r.Layout == l.name })
 		if len(inLayout) > 0 {
 			table += distributionLine(l.title, inLayout)
 		}

@@ -24,19 +24,24 @@ func TestMedianIsTheMiddleOrTheMeanOfTheTwoInTheMiddle(t *testing.T) {
 func measured(layout, row string, rateRatio, cpuRatio float64) result {
 	own := outcome{Samples: []sample{{Rate: 1, CPUUs: 1e6}, {Rate: 1e6, CPUUs: 1}, {Rate: 1000 * rateRatio, CPUUs: 100}}}
 	peer := outcome{Samples: []sample{{Rate: 1000, CPUUs: 100 * cpuRatio}}}
-	return result{Layout: layout, Row: row, Against: againstMinIO, Own: own, Peer: peer}
+	return result{Layout: layout, Row: row, Bytes: mib, Against: againstMinIO, Own: own, Peer: peer}
 }
 
 const (
-	largeGet   = "GET 16 MiB, 16 clients"
+	largeGet   = "Repeated GET 16 MiB, 16 clients"
+	restarted  = "Restart, 1 client"
 	glacierPut = "GLACIER PUT 1 MiB, 16 clients"
 )
 
 func savedResults(t *testing.T) []result {
-	glacier, previous := measured(sixDrives, glacierPut, 0.5, 0.4), measured(sixDrives, largeGet, 0.9, 0.8)
+	glacier, previous := measured(sixDrives, glacierPut, 0.5, 0.4), measured(oneDrive, largeGet, 0.9, 0.8)
 	glacier.Against, previous.Against = againstStandard, againstPrevious
 	failed := measured(threeNodes, largeGet, 1, 1)
 	failed.Peer = outcome{Error: "status 503"}
+	wide, encrypted := measured(oneDrive, largeGet, 1.2, 2.5), measured(oneDrive, largeGet, 2, 3)
+	restart := measured(sixDrives, restarted, 1, 1.1)
+	encrypted.Against, restart.Bytes = againstEncrypted, 0
+	wide.AVX512, encrypted.AVX512, restart.AVX512 = true, true, true
 	var file bytes.Buffer
 	for _, r := range []result{
 		measured(oneDrive, largeGet, 0.1, 0.1), // is replaced
@@ -47,6 +52,7 @@ func savedResults(t *testing.T) []result {
 		measured(oneDrive, "d", 0.7, 0.6),
 		glacier, previous, failed,
 		measured(oneDrive, largeGet, 1.8, 1.7),
+		restart, encrypted, wide,
 	} {
 		testkit.Must(t, json.NewEncoder(&file).Encode(r))
 	}
@@ -55,14 +61,19 @@ func savedResults(t *testing.T) []result {
 	return results
 }
 
-func TestSummaryUsesTheMediansOfTheLatestResults(t *testing.T) {
-	const want = `| Requests per second, **ratio of the rates** (of the CPU times) | One drive | Six drives | Three nodes | Six nodes |
-| --- | --- | --- | --- | --- |
-| GET 16 MiB, 16 clients | 1,800, **1.80** (1.70) | 1,400, **1.40** (2.00) | failed | – |
-| GET 16 MiB, 16 clients, against previous cairn | – | 900, **0.90** (0.80) | – | – |
-| GLACIER PUT 1 MiB, 16 clients, against STANDARD | – | 500, **0.50** (0.40) | – | – |
+func TestSummaryUsesTheMediansOfTheLatestResultsOfEachProcessor(t *testing.T) {
+	const columns = ": **ratio of the CPU times** (of the rates) | Layout | GiB per CPU second | Requests per second | Against MinIO"
+	const want = `| With AVX-512` + columns + ` | Against MinIO with encryption |
+| --- | --- | --- | --- | --- | --- |
+| Repeated GET 16 MiB, 16 clients | One drive | 9.77 | 1,200 | **2.50** (1.20) | **3.00** (2.00) |
+| Restart, 1 client | Six drives | – | 1,000 | **1.10** (1.00) | – |
 
-| Against MinIO | Rows | Twice the rate or half the CPU time | Median ratio of the rates | Below 1.5 |
+| Without AVX-512` + columns + ` | Against previous cairn |
+| --- | --- | --- | --- | --- | --- |
+| Repeated GET 16 MiB, 16 clients | One drive | 9.77 | 1,800 | **1.70** (1.80) | **0.80** (0.90) |
+| Repeated GET 16 MiB, 16 clients | Three nodes | 9.77 | 1,000 | failed | – |
+
+| Without AVX-512, against MinIO | Rows | Twice the rate or half the CPU time | Median ratio of the rates | Below 1.5 |
 | --- | --- | --- | --- | --- |
 | One drive | 5 | 40% | 1.80 | 1 |
 | Six drives | 1 | 100% | 1.40 | 1 |
@@ -71,26 +82,26 @@ func TestSummaryUsesTheMediansOfTheLatestResults(t *testing.T) {
 | Worst rows | Layout | cairn per second | MinIO per second | Ratio | Of the CPU times |
 | --- | --- | --- | --- | --- | --- |
 | d | One drive | 700 | 1,000 | **0.70** | 0.60 |
-| GET 16 MiB, 16 clients | Six drives | 1,400 | 1,000 | **1.40** | 2.00 |
+| Repeated GET 16 MiB, 16 clients | Six drives | 1,400 | 1,000 | **1.40** | 2.00 |
 | b | One drive | 1,500 | 1,000 | **1.50** | 1.90 |
-| GET 16 MiB, 16 clients | One drive | 1,800 | 1,000 | **1.80** | 1.70 |
+| Repeated GET 16 MiB, 16 clients | One drive | 1,800 | 1,000 | **1.80** | 1.70 |
 | a | One drive | 2,000 | 1,000 | **2.00** | 1.00 |
 
 These rows have failed, and are not counted:
 
-- Three nodes, GET 16 MiB, 16 clients: MinIO failed: status 503
+- Three nodes, Repeated GET 16 MiB, 16 clients: MinIO failed: status 503
 `
 	if got := summary(savedResults(t)); got != want {
 		t.Errorf("the summary is\n%s\nwant\n%s", got, want)
 	}
 }
 
-func TestChartShowsTheWorstLayoutAgainstMinIO(t *testing.T) {
+func TestChartShowsTheWorstCaseAgainstMinIO(t *testing.T) {
 	var picture struct {
 		Texts []string `xml:"text"`
 	}
 	testkit.Must(t, xml.Unmarshal([]byte(chart(savedResults(t))), &picture))
-	if got, want := strings.Join(picture.Texts[1:], "|"), largeGet+"|1.40|MinIO = 1"; got != want {
+	if got, want := strings.Join(picture.Texts[1:], "|"), largeGet+"|1.70|MinIO = 1"; got != want {
 		t.Errorf("the chart has the texts %q, want %q", got, want)
 	}
 }

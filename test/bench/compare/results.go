@@ -10,12 +10,14 @@ import (
 	"time"
 )
 
-// result is one row in one layout. A file of results has one on each line.
+// result is one row in one layout, against one peer. A file of results has one on each line.
 type result struct {
+	AVX512  bool    `json:"avx512"`
 	Layout  string  `json:"layout"`
 	Row     string  `json:"row"`
 	Against string  `json:"against"`
-	Seconds float64 `json:"seconds"` // of a run
+	Bytes   int     `json:"bytes,omitempty"` // see row
+	Seconds float64 `json:"seconds"`         // of a run
 	Own     outcome `json:"cairn"`
 	Peer    outcome `json:"peer"`
 }
@@ -33,7 +35,7 @@ type sample struct {
 	LatencyMs  float64 `json:"latency_ms"` // the median
 	CPUUs      float64 `json:"cpu_us"`     // of all nodes
 	ClientUs   float64 `json:"client_us"`
-	IdleCores  float64 `json:"idle_cores"` // that the other store has used meanwhile
+	IdleCores  float64 `json:"idle_cores"` // that the other stores have used meanwhile
 	Syncs      float64 `json:"syncs"`
 	PeakMiB    float64 `json:"peak_mib"` // of the largest node, since its previous run
 }
@@ -61,6 +63,11 @@ func (o outcome) median(figure func(sample) float64) float64 { return median(o.v
 func (r result) rateRatio() float64 { return r.Own.median(rateOf) / r.Peer.median(rateOf) }
 func (r result) cpuRatio() float64  { return r.Peer.median(cpuOf) / r.Own.median(cpuOf) }
 
+// gibPerCPUSecond returns how much data cairn has transferred for each second of CPU time on all its nodes.
+func (r result) gibPerCPUSecond() float64 {
+	return float64(r.Bytes) / gib / (r.Own.median(cpuOf) / 1e6)
+}
+
 // failure says which side has failed and why, or returns "".
 func (r result) failure() string {
 	switch {
@@ -82,7 +89,7 @@ func parseResults(text []byte) ([]result, error) {
 		if err := json.Unmarshal(line, &r); err != nil {
 			return nil, fmt.Errorf("line %d: %w", number, err)
 		}
-		if i := indexOf(results, r.Layout, r.Row, r.Against); i >= 0 {
+		if i := slices.IndexFunc(results, r.comparesTheSame); i >= 0 {
 			results[i] = r
 		} else {
 			results = append(results, r)
@@ -91,6 +98,13 @@ func parseResults(text []byte) ([]result, error) {
 	return results, nil
 }
 
-func indexOf(results []result, layout, row, against string) int {
-	return slices.IndexFunc(results, func(r result) bool { return r.Layout == layout && r.Row == row && r.Against == against })
+func (r result) comparesTheSame(other result) bool {
+	return r.AVX512 == other.AVX512 && r.Layout == other.Layout && r.Row == other.Row && r.Against == other.Against
 }
+
+// filter returns the results that match.
+func filter(results []result, match func(result) bool) []result {
+	return slices.DeleteFunc(slices.Clone(results), func(r result) bool { return !match(r) })
+}
+
+func succeeded(r result) bool { return r.failure() == "" }

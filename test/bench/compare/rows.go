@@ -14,6 +14,8 @@ const (
 
 	// uploadPause is about as long as a sender waits after a lost packet.
 	uploadPause = 300 * time.Millisecond
+
+	largeBytes = 16 * mib
 )
 
 // row is one kind of request with a number of clients, each of which has one request in progress.
@@ -21,12 +23,15 @@ type row struct {
 	name     string
 	clients  int
 	workload workload
+	bytes    int      // that an operation transfers, if they are most of its cost
 	headline []string // the layouts in which it is a headline row
 
-	tls        bool
-	needsZones bool
-	onlyCairn  bool     // it can only be compared with another cairn
-	standard   workload // for a storage class: what it is compared with, on the same store
+	tls         bool
+	needsZones  bool
+	forEachNode bool     // a cluster has the row's clients for each of its nodes
+	onlyCairn   bool     // it can only be compared with another cairn
+	standard    workload // for a storage class: what it is compared with, on the same store
+	encrypted   workload // the same requests with SSE-S3, for MinIO, which does not encrypt by default
 }
 
 func newRow(name string, clients int, w workload) row {
@@ -36,23 +41,28 @@ func newRow(name string, clients int, w workload) row {
 	return row{name: fmt.Sprintf("%s, %d clients", name, clients), clients: clients, workload: w}
 }
 
-// headlines returns the layouts of the headline rows: those that move bytes, or were once close to a tie.
+// largeRow returns a row that transfers objects of 16 MiB. The argument of build is the template of their PUTs.
+func largeRow(name string, clients int, build func(put request) workload) row {
+	r := newRow(name, clients, build(request{}))
+	r.bytes = largeBytes
+	r.encrypted = build(request{header: header{encryptionHeader: "AES256"}})
+	return r
+}
+
+// headlines returns the layouts of the headline rows: those that move bytes, and small ones that were behind or close.
 func headlines() map[string][]string {
 	upToThreeNodes := []string{oneDrive, sixDrives, threeNodes}
 	return map[string][]string{
-		"Cold GET 16 MiB, 1 client":                   upToThreeNodes,
-		"GET 5 MiB, 16 clients":                       upToThreeNodes,
-		"GET 16 MiB, 16 clients":                      {oneDrive, sixDrives, threeNodes, sixNodes},
-		"GET 16 MiB after a paused PUT, 16 clients":   upToThreeNodes,
-		"TLS GET 5 MiB, 16 clients":                   upToThreeNodes,
-		"TLS GET 16 MiB, 16 clients":                  upToThreeNodes,
-		"PUT 4 KiB, 256 clients":                      {sixNodes},
-		"PUT 200 KiB, 1 client":                       {oneDrive, sixDrives},
+		"First GET 16 MiB, 1 client":                  {sixDrives, threeNodes},
+		"Second GET 16 MiB, 1 client":                 {oneDrive},
+		"Repeated GET 16 MiB, 16 clients":             {oneDrive, threeNodes},
 		"PUT 5 MiB, 1 client":                         upToThreeNodes,
-		"PUT 16 MiB, 16 clients":                      {threeNodes, sixNodes},
-		"CopyObject 16 MiB, 4 clients":                upToThreeNodes,
-		"Mixed 10 MiB with warp's shares, 16 clients": {sixDrives},
-		"GLACIER PUT 1 MiB, 16 clients":               {sixDrives},
+		"PUT 4 KiB, 256 clients":                      {sixNodes},
+		"PUT 16 MiB, 16 clients":                      {oneDrive, sixDrives},
+		"PUT 16 MiB with a CRC32 trailer, 16 clients": {oneDrive},
+		"PUT 16 MiB, 16 clients for each node":        {threeNodes},
+		"Create and delete a bucket, 1 client":        upToThreeNodes,
+		"Restart, 1 client":                           upToThreeNodes,
 	}
 }
 
@@ -60,7 +70,7 @@ func headlines() map[string][]string {
 // Rows that leave work behind or damage the store are last.
 func allRows() []row {
 	afterPause := newRow("GET 16 MiB after a paused PUT", 16, gets(16*mib, request{pause: uploadPause}, request{}))
-	rows := slices.Concat(coldRows(), []row{afterPause}, sizeRows(), tlsRows(), rangeRows(), requestRows(), listRows(), uploadRows(),
+	rows := slices.Concat(cacheRows(), []row{afterPause}, sizeRows(), tlsRows(), rangeRows(), requestRows(), listRows(), uploadRows(),
 		classRows(), backgroundRows(), disruptiveRows())
 	layoutsOf := headlines()
 	for i := range rows {
@@ -79,12 +89,17 @@ func sizeName(n int) string {
 	return fmt.Sprint(n, " B")
 }
 
-func coldRows() []row {
+// cacheRows read objects for the first time, for the second time, and repeatedly.
+func cacheRows() []row {
+	second := newRow("Second GET 16 MiB", 1, coldGets(largeBytes, 24, 1, request{}))
+	second.bytes = largeBytes
 	return []row{
-		newRow("Cold GET 16 MiB", 1, firstGets(16*mib, 24)),
-		newRow("Repeated cold GET 16 MiB", 1, coldGets(16*mib, 24)),
-		newRow("Cold GET 1 MiB", 16, coldGets(mib, 128)),
-		newRow("Cold GET 64 KiB", 16, coldGets(64*kib, 400)),
+		largeRow("First GET 16 MiB", 1, func(put request) workload { return coldGets(largeBytes, 24, 0, put) }),
+		largeRow("First GET 16 MiB", 16, func(put request) workload { return coldGets(largeBytes, 48, 0, put) }),
+		newRow("First GET 1 MiB", 16, coldGets(mib, 256, 0, request{})),
+		newRow("First GET 64 KiB", 16, coldGets(64*kib, 800, 0, request{})),
+		second,
+		largeRow("Repeated GET 16 MiB", 16, func(put request) workload { return gets(largeBytes, put, request{}) }),
 	}
 }
 
@@ -93,11 +108,12 @@ func sizeRows() []row {
 	var reading, writing []row
 	for _, size := range []int{512, 64 * kib, 200 * kib, mib, 5 * mib} {
 		for _, clients := range []int{1, 16} {
-			reading = append(reading, newRow("GET "+sizeName(size), clients, gets(size, request{}, request{})))
-			writing = append(writing, newRow("PUT "+sizeName(size), clients, puts(size, request{})))
+			get := newRow("GET "+sizeName(size), clients, gets(size, request{}, request{}))
+			put := newRow("PUT "+sizeName(size), clients, puts(size, request{}))
+			get.bytes, put.bytes = size, size
+			reading, writing = append(reading, get), append(writing, put)
 		}
 	}
-	reading = append(reading, newRow("GET 16 MiB", 16, gets(16*mib, request{}, request{})))
 	return append(reading, writing...)
 }
 
@@ -110,6 +126,7 @@ func tlsRows() []row {
 	}}
 	kms := request{header: header{encryptionHeader: "aws:kms"}}
 	rows := append(sizeRows(),
+		newRow("GET 16 MiB", 16, gets(largeBytes, request{}, request{})),
 		newRow("SSE-C GET 64 KiB", 16, gets(64*kib, customer, customer)),
 		newRow("SSE-KMS GET 64 KiB", 16, gets(64*kib, kms, request{})),
 		newRow("SSE-C PUT 64 KiB", 16, puts(64*kib, customer)),
@@ -166,6 +183,14 @@ func listRows() []row {
 }
 
 func uploadRows() []row {
+	signedPuts := func(put request) workload { return puts(largeBytes, put) }
+	trailerPuts := func(put request) workload {
+		put.framing = "crc32" // the default of the AWS SDKs
+		return puts(largeBytes, put)
+	}
+	onEachNode := largeRow("PUT 16 MiB", 16, func(put request) workload { return pinnedPuts(largeBytes, put) })
+	onEachNode.name += " for each node"
+	onEachNode.forEachNode = true
 	return []row{
 		newRow("PUT 1 MiB in signed chunks", 16, puts(mib, request{framing: signedChunks})),
 		newRow("PUT 1 MiB with a CRC32 trailer", 16, puts(mib, request{framing: "crc32"})),
@@ -175,7 +200,9 @@ func uploadRows() []row {
 		newRow("UploadPartCopy 8 MiB", 4, partCopies),
 		newRow("Paused PUT 16 MiB", 16, puts(16*mib, request{pause: uploadPause})),
 		newRow("CopyObject 16 MiB", 4, copies(16*mib)),
-		newRow("PUT 16 MiB", 16, puts(16*mib, request{})),
+		largeRow("PUT 16 MiB", 16, signedPuts),
+		largeRow("PUT 16 MiB with a CRC32 trailer", 16, trailerPuts),
+		onEachNode,
 	}
 }
 

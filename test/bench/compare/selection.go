@@ -44,7 +44,7 @@ type group struct {
 
 type selection struct {
 	Set     string         `enum:"all,headline,rest" default:"all" help:"The headline rows in their layouts, the rest, or all."`
-	Layouts []string       `enum:"one-drive,six-drives,three-nodes,six-nodes" help:"Only these layouts: ${enum}."`
+	Layouts []string       `enum:"${layouts}" help:"Only these layouts: ${enum}."`
 	Rows    *regexp.Regexp `help:"Only rows whose names match this regular expression."`
 }
 
@@ -66,9 +66,10 @@ func (s selection) plan() ([]group, error) {
 }
 
 func (s selection) includes(l layout, r row) bool {
-	possible := !r.needsZones || l.drives > 1
+	hasZones := !r.needsZones || l.drives > 1
+	hasNodes := !r.forEachNode || l.nodes > 1
 	inSet := s.Set == "all" || slices.Contains(r.headline, l.name) == (s.Set == "headline")
 	inLayouts := len(s.Layouts) == 0 || slices.Contains(s.Layouts, l.name)
 	named := s.Rows == nil || s.Rows.MatchString(r.name)
-	return possible && inSet && inLayouts && named
+	return hasZones && hasNodes && inSet && inLayouts && named
 }

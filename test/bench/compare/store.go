@@ -34,10 +34,11 @@ const (
 
 type storeConfig struct {
 	setup
-	binary  string
-	parent  string // of the store's directory
-	slot    int    // differs between stores that run at the same time
-	content *content
+	binary   string
+	parent   string // of the store's directory
+	slot     int    // differs between stores that run at the same time
+	content  *content
+	noAVX512 bool
 }
 
 // store is a running cairn or MinIO with a directory of its own.
@@ -120,6 +121,9 @@ func (s *store) command(arguments ...string) *exec.Cmd {
 	cmd := exec.Command(s.binary, arguments...)
 	cmd.Dir = s.dir
 	cmd.Env = append(s.product.environment(s), "HOME="+s.dir, "PATH="+os.Getenv("PATH"))
+	if s.noAVX512 {
+		cmd.Env = append(cmd.Env, withoutAVX512)
+	}
 	return cmd
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// disturbingCores is how much CPU time the idle store may use before a row says so.
+// disturbingCores is how much CPU time the idle stores may use before a row says so.
 const disturbingCores = 0.1
 
 func tableLine(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
@@ -35,7 +35,7 @@ func number(value float64) string {
 
 // detailsHead begins the table of all figures. Where a cell has two, the first is cairn's.
 func detailsHead() string {
-	return tableHead("Layout", "Row", "Against", "Rate ratio", "CPU ratio", "Per second", "CPU µs", "Client's CPU µs",
+	return tableHead("Processor", "Layout", "Row", "Against", "Rate ratio", "CPU ratio", "Per second", "CPU µs", "Client's CPU µs",
 		"Median ms", "Syncs", "Peak MiB", "Spread of the rate, %", "Note")
 }
 
@@ -64,7 +64,7 @@ func detailsLine(r result) string {
 	if r.failure() == "" {
 		rateRatio, cpuRatio = number(r.rateRatio()), number(r.cpuRatio())
 	}
-	return tableLine(r.Layout, r.Row, r.Against, rateRatio, cpuRatio, medians(rateOf), medians(cpuOf),
+	return tableLine(processorTitle(r.AVX512), r.Layout, r.Row, r.Against, rateRatio, cpuRatio, medians(rateOf), medians(cpuOf),
 		medians(func(s sample) float64 { return s.ClientUs }),
 		medians(func(s sample) float64 { return s.LatencyMs }),
 		medians(func(s sample) float64 { return s.Syncs }),
@@ -85,7 +85,7 @@ func note(r result) string {
 	idleCores := func(s sample) float64 { return s.IdleCores }
 	own, peer := r.Own.median(idleCores), r.Peer.median(idleCores)
 	if max(own, peer) > disturbingCores {
-		return fmt.Sprintf("the idle store used %.2f; %.2f cores", own, peer)
+		return fmt.Sprintf("the idle stores used %.2f; %.2f cores", own, peer)
 	}
 	return ""
 }

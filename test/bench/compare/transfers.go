@@ -15,10 +15,21 @@ func puts(size int, template request) workload {
 	return func(c *client) job { return job{op: c.writes(c.store.newFolder(), size, template)} }
 }
 
-// readable returns the number of objects that a row reads from the page cache.
+// pinnedPuts is puts, but each client stays with its first node. So a slow node does not collect the uploads.
+func pinnedPuts(size int, template request) workload {
+	return func(c *client) job {
+		write := c.writes(c.store.newFolder(), size, template)
+		return job{op: func(c *client, i int) {
+			write(c, i)
+			c.turn--
+		}}
+	}
+}
+
+// readable returns the number of objects that a row reads repeatedly.
 func readable(size int) int { return min(64, 128*mib/size) }
 
-// gets reads objects from the page cache. The templates are those of their PUTs and GETs.
+// gets reads objects repeatedly, from the page cache or a cache of the store. The templates are those of their PUTs and GETs.
 func gets(size int, put, get request) workload {
 	return func(c *client) job {
 		n := readable(size)
@@ -28,28 +39,25 @@ func gets(size int, put, get request) workload {
 	}
 }
 
-// coldGets reads each of n objects once after every drop of the page cache.
-func coldGets(size, n int) workload {
-	return func(c *client) job {
-		return job{
-			op:        reads(c.fill(size, n, request{}), size, n, request{}),
-			batch:     n,
-			before:    func(c *client) { c.check(c.store.dropCache()) },
-			coldBytes: size,
-		}
-	}
-}
-
-// firstGets reads n new objects in each run, because a store may treat an object differently if it was read before.
-func firstGets(size, n int) workload {
+// coldGets reads n new objects in each run, after they were read the given number of times and have left the page cache.
+// No run can reuse the objects of another one, because a store may keep those that are read again in its own memory.
+func coldGets(size, n, earlierReads int, put request) workload {
 	return func(*client) job {
 		var prefix string
+		read := func(c *client, i int) {
+			c.turn = i % n // all reads of an object use the same node, which would otherwise see a first one
+			reads(prefix, size, n, request{})(c, i)
+		}
 		return job{
-			op:    func(c *client, i int) { reads(prefix, size, n, request{})(c, i) },
+			op:    read,
 			batch: n,
 			renew: func(c *client) {
 				prefix = c.store.newFolder()
-				c.parallel(n, c.writes(prefix, size, request{}))
+				c.parallel(n, c.writes(prefix, size, put))
+				for range earlierReads {
+					c.check(c.store.dropCache())
+					c.parallel(n, read)
+				}
 			},
 			before:    func(c *client) { c.check(c.store.dropCache()) },
 			coldBytes: size,

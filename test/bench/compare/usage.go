@@ -16,7 +16,7 @@ import (
 
 // usage has counters that only grow while the nodes of a store run.
 type usage struct {
-	cpu, clientCPU, idleCPU time.Duration // of the store, this program, and the other store
+	cpu, clientCPU, idleCPU time.Duration // of the store, this program, and the other stores
 	syncs, readBytes        float64
 }
 
@@ -29,13 +29,13 @@ func (u *usage) addDifference(before, after usage) {
 	u.readBytes += after.readBytes - before.readBytes
 }
 
-// usage returns the counters of s and of the store that is idle beside it, which may be nil.
-func (s *store) usage(idle *store) (usage, error) {
+// usage returns the counters of s and of the stores that are idle beside it.
+func (s *store) usage(idle []*store) (usage, error) {
 	syncs, syncsErr := s.launcher.syncs()
 	read, readErr := s.sum("io", "read_bytes")
 	u := usage{cpu: s.cpuTime(), clientCPU: cpuTime(os.Getpid()), syncs: syncs, readBytes: read}
-	if idle != nil {
-		u.idleCPU = idle.cpuTime()
+	for _, other := range idle {
+		u.idleCPU += other.cpuTime()
 	}
 	return u, errors.Join(s.exitError(), syncsErr, readErr)
 }
