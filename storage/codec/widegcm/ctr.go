@@ -31,10 +31,10 @@ func (s *schedule) expand(key []byte) {
 
 // crypt encrypts or decrypts src in counter mode, starting with the block first. dst must have the same length, and
 // overlap src entirely or not at all.
-func (s *schedule) crypt(dst, src []byte, first block) {
+func (a *aead) crypt(dst, src []byte, first block) {
 	whole := len(src) / groupBytes * groupBytes
 	if whole > 0 {
-		cryptGroups(&s.words, s.rounds, &first, &dst[:whole][0], &src[0], whole/groupBytes)
+		a.cryptGroups(&first, &dst[:whole][0], &src[0], whole/groupBytes)
 	}
 	if whole == len(src) {
 		return
@@ -43,6 +43,6 @@ func (s *schedule) crypt(dst, src []byte, first block) {
 	binary.BigEndian.PutUint32(n, binary.BigEndian.Uint32(n)+uint32(whole/blockBytes))
 	var group [groupBytes]byte
 	copy(group[:], src[whole:])
-	cryptGroups(&s.words, s.rounds, &first, &group[0], &group[0], 1)
+	a.cryptGroups(&first, &group[0], &group[0], 1)
 	copy(dst[whole:], group[:])
 }

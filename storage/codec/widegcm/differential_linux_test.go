@@ -32,72 +32,71 @@ func fenced(t *testing.T, n int) []byte {
 // latter gives every alignment.
 func TestNoLengthAccessesMemoryOutsideItsBuffers(t *testing.T) {
 	tier.Integration(t)
-	if !supported() {
-		t.Skip("this processor does not run the assembly")
-	}
-	const longest = 64<<10 + 2*groupBytes
-	r := rand.NewChaCha8([32]byte{4})
-	from, to, back, extra := fenced(t, longest), fenced(t, longest+tagBytes), fenced(t, longest), fenced(t, 4096)
-	_, _ = r.Read(from)
-	_, _ = r.Read(extra)
-	var want []byte
-	for _, keyBytes := range []int{16, 32} {
-		var std, wide cipher.AEAD
-		for n := messageMin; n <= longest; n++ {
-			if n%64 == 0 {
-				std, wide = ciphers(t, random(r, keyBytes))
-			}
-			for _, cut := range []func([]byte, int) []byte{
-				func(p []byte, n int) []byte { return p[:n:n] },
-				func(p []byte, n int) []byte { return p[len(p)-n:] },
-			} {
-				nonce, plain, additional := random(r, nonceBytes), cut(from, n), cut(extra, n%1103)
-				want = std.Seal(want[:0], nonce, plain, additional)
-				sealed := wide.Seal(cut(to, n+tagBytes)[:0], nonce, plain, additional)
-				got, err := wide.Open(cut(back, n)[:0], nonce, sealed, additional)
-				if !bytes.Equal(sealed, want) || err != nil || !bytes.Equal(got, plain) {
-					t.Fatalf("%d bytes with a key of %d differ: %v", n, keyBytes, err)
+	eachWidth(t, func(t *testing.T, w width) {
+		const longest = 64<<10 + 2*groupBytes
+		r := rand.NewChaCha8([32]byte{4})
+		from, to, back, extra := fenced(t, longest), fenced(t, longest+tagBytes), fenced(t, longest), fenced(t, 4096)
+		_, _ = r.Read(from)
+		_, _ = r.Read(extra)
+		var want []byte
+		for _, keyBytes := range []int{16, 32} {
+			var std, wide cipher.AEAD
+			for n := messageMin; n <= longest; n++ {
+				if n%64 == 0 {
+					std, wide = ciphersOfWidth(t, w, random(r, keyBytes))
+				}
+				for _, cut := range []func([]byte, int) []byte{
+					func(p []byte, n int) []byte { return p[:n:n] },
+					func(p []byte, n int) []byte { return p[len(p)-n:] },
+				} {
+					nonce, plain, additional := random(r, nonceBytes), cut(from, n), cut(extra, n%1103)
+					want = std.Seal(want[:0], nonce, plain, additional)
+					sealed := wide.Seal(cut(to, n+tagBytes)[:0], nonce, plain, additional)
+					got, err := wide.Open(cut(back, n)[:0], nonce, sealed, additional)
+					if !bytes.Equal(sealed, want) || err != nil || !bytes.Equal(got, plain) {
+						t.Fatalf("%d bytes with a key of %d differ: %v", n, keyBytes, err)
+					}
 				}
 			}
 		}
-	}
+	})
 }
 
 // The counter wraps within its 32 bits, and never carries into the nonce.
 func TestCounterWrapsWithoutChangingTheNonce(t *testing.T) {
-	if !supported() {
-		t.Skip("this processor does not run the assembly")
-	}
-	var s schedule
-	s.expand(make([]byte, 32))
-	first := block{11: 7, 12: 0xff, 13: 0xff, 14: 0xff, 15: 0xfd}
-	all, after := make([]byte, 3*groupBytes+5), make([]byte, 3*groupBytes+5-3*blockBytes)
-	s.crypt(all, all, first)
-	s.crypt(after, after, block{11: 7})
-	if !bytes.Equal(all[3*blockBytes:], after) {
-		t.Error("the counter carries into the nonce")
-	}
+	eachWidth(t, func(t *testing.T, w width) {
+		a := newAEAD(nil, make([]byte, 32), w)
+		first := block{11: 7, 12: 0xff, 13: 0xff, 14: 0xff, 15: 0xfd}
+		all, after := make([]byte, 3*groupBytes+5), make([]byte, 3*groupBytes+5-3*blockBytes)
+		a.crypt(all, all, first)
+		a.crypt(after, after, block{11: 7})
+		if !bytes.Equal(all[3*blockBytes:], after) {
+			t.Error("the counter carries into the nonce")
+		}
+	})
 }
 
 // Signals of the collector interrupt the assembly, and goroutines share a cipher.
 func TestPreemptionChangesNoResult(t *testing.T) {
 	tier.CI(t)
-	std, wide := ciphers(t, bytes.Repeat([]byte{9}, 32))
-	var wg sync.WaitGroup
-	for i := range 4 {
-		wg.Go(func() {
-			r := rand.NewChaCha8([32]byte{5, byte(i)})
-			plain := random(r, messageMax)
-			for n := range 100 {
-				nonce := random(r, nonceBytes)
-				if !bytes.Equal(wide.Seal(nil, nonce, plain[n:], nonce), std.Seal(nil, nonce, plain[n:], nonce)) {
-					t.Error("the results differ")
+	eachWidth(t, func(t *testing.T, w width) {
+		std, wide := ciphersOfWidth(t, w, bytes.Repeat([]byte{9}, 32))
+		var wg sync.WaitGroup
+		for i := range 4 {
+			wg.Go(func() {
+				r := rand.NewChaCha8([32]byte{5, byte(i)})
+				plain := random(r, messageMax)
+				for n := range 100 {
+					nonce := random(r, nonceBytes)
+					if !bytes.Equal(wide.Seal(nil, nonce, plain[n:], nonce), std.Seal(nil, nonce, plain[n:], nonce)) {
+						t.Error("the results differ")
+					}
+					runtime.GC()
 				}
-				runtime.GC()
-			}
-		})
-	}
-	wg.Wait()
+			})
+		}
+		wg.Wait()
+	})
 }
 
 // cipher.AEAD allows only an exact overlap of input and output. The standard library panics at any other.

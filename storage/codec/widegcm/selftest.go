@@ -22,7 +22,7 @@ func selfTest() error {
 		if err != nil {
 			return err
 		}
-		if err := compareAll(newAEAD(std, key), std); err != nil {
+		if err := compareAll(newAEAD(std, key, widest()), std); err != nil {
 			return fmt.Errorf("with a key of %d bits, %w", 8*keyBytes, err)
 		}
 	}

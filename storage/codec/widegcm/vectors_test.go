@@ -16,18 +16,19 @@ func needAssembly(t *testing.T) {
 	}
 }
 
-// On other processors, the tests of this package skip or compare the standard library with itself.
+// Only a processor with AVX-512 runs both widths. On others, the tests of this package skip one or both.
 func TestReleaseHasRunTheAssembly(t *testing.T) {
 	tier.Release(t)
-	if !usable() {
-		t.Fatal("this processor does not run the assembly: check a release on one with AVX-512, VAES and VPCLMULQDQ")
+	if len(widths()) < 2 {
+		t.Fatal("this processor does not run all of the assembly: check a release on one with AVX-512, VAES and VPCLMULQDQ")
 	}
 }
 
 // The test cases are those of David A. McGrew and John Viega, "The Galois/Counter Mode of Operation (GCM)", appendix B,
 // that have a nonce of 96 bits and a key of 128 or 256 bits.
-func TestPublishedVectorsMatch(t *testing.T) {
-	needAssembly(t)
+func TestPublishedVectorsMatch(t *testing.T) { eachWidth(t, checkPublishedVectors) }
+
+func checkPublishedVectors(t *testing.T, w width) {
 	const (
 		key        = "feffe9928665731c6d6a8f9467308308"
 		nonce      = "cafebabefacedbaddecaf888"
@@ -54,7 +55,7 @@ func TestPublishedVectorsMatch(t *testing.T) {
 		15: {key + key, nonce, plain, "", with256, "b094dac5d93471bdec1a502270e3cc6c"},
 		16: {key + key, nonce, plain[:120], additional, with256[:120], "76fc6ece0f4e1768cddf8853bb2d551b"},
 	} {
-		a := newAEAD(nil, decode(c.key)) // the standard library cannot step in
+		a := newAEAD(nil, decode(c.key), w) // the standard library cannot step in
 		nonce, plain, additional, want := decode(c.nonce), decode(c.plain), decode(c.additional), decode(c.encrypted+c.tag)
 		if got := a.seal(nil, nonce, plain, additional); !bytes.Equal(got, want) {
 			t.Errorf("test case %d: sealed as %x", number, got)

@@ -1,17 +1,18 @@
-// Package widegcm computes AES-GCM (NIST SP 800-38D) with 512-bit instructions, which the standard
-// library does not use. The results are identical, so data and peers never depend on this package.
-// It can be removed when the standard library is as fast.
+// Package widegcm computes AES-GCM (NIST SP 800-38D) with the instructions VAES and VPCLMULQDQ, which the
+// standard library does not use. They work on 512 bits with AVX-512, and on 256 bits without it. The
+// results are identical, so data and peers never depend on this package. It can be removed when the
+// standard library is as fast.
 //
 // Cryptography that only this project maintains must stay small and easy to check:
 //
 //   - The assembly has three loops without special cases, for groups of 32 blocks. Shorter data is
-//     padded in Go.
+//     padded in Go. Both widths are assembled from one source, groups_amd64.h.
 //   - No branch and no memory address depends on a key or on data.
 //   - A server uses it only through a Guard. That compares it with the standard library at the start,
 //     for each key, and for each rejected message, and stops using it after the first difference.
 //
 // The standard library is used instead in FIPS 140 mode, with the build tag purego, and with
-// GODEBUG=cpu.avx512vl=off.
+// GODEBUG=cpu.vpclmulqdq=off. GODEBUG=cpu.avx512vl=off selects 256 bits.
 package widegcm
 
 import (
@@ -27,7 +28,7 @@ const (
 	blockBytes  = 16
 	nonceBytes  = 12
 	tagBytes    = 16
-	groupBlocks = 32 // per iteration of the assembly: eight registers
+	groupBlocks = 32 // eight registers of 512 bits
 	groupBytes  = groupBlocks * blockBytes
 
 	// Limits of the messages that are not passed to the standard library. It is faster for shorter ones. Longer ones would
@@ -38,11 +39,21 @@ const (
 
 type block = [blockBytes]byte
 
+// width is the size of the registers that the assembly uses.
+type width int
+
+const (
+	noAssembly width = 0
+	bits256    width = 256
+	bits512    width = 512
+)
+
 // aead is safe for concurrent use.
 type aead struct {
 	cipher.AEAD // of the standard library
 	schedule
-	powers [groupBlocks]block // of the hash key, from the highest to the first, in the representation of hashGroups
+	powers hashPowers
+	width  width
 }
 
 // Widen returns a faster equivalent of std, or std itself if there is none. std must be the result of cipher.NewGCM for
@@ -51,20 +62,20 @@ func Widen(std cipher.AEAD, key []byte) cipher.AEAD {
 	if !usable() || len(key) != 16 && len(key) != 32 {
 		return std
 	}
-	if a := newAEAD(std, key); a.matchesStandard() {
+	if a := newAEAD(std, key, widest()); a.matchesStandard() {
 		return a
 	}
 	return std
 }
 
-func usable() bool { return supported() && !fips140.Enabled() }
+func usable() bool { return widest() != noAssembly && !fips140.Enabled() }
 
-func newAEAD(std cipher.AEAD, key []byte) *aead {
-	a := &aead{AEAD: std}
+func newAEAD(std cipher.AEAD, key []byte, w width) *aead {
+	a := &aead{AEAD: std, width: w}
 	a.expand(key)
 	var h block
 	a.crypt(h[:], h[:], block{})
-	setPowers(&a.powers, &h)
+	a.setPowers(&h)
 	return a
 }
 
@@ -97,13 +108,13 @@ func (a *aead) seal(dst, nonce, plain, additional []byte) []byte {
 	checkOverlap(all[len(dst):], plain, additional)
 	encrypted, whole := all[len(dst):][:len(plain)], len(plain)/groupBytes*groupBytes
 	var sum block
-	hash(&a.powers, &sum, additional)
+	a.hash(&sum, additional)
 	// The hash needs the encrypted data, so it is one group behind.
 	lead := min(groupBytes, whole)
 	a.crypt(encrypted[:lead], plain[:lead], counter(nonce, 0))
 	a.cryptAndHash(encrypted[lead:whole], plain[lead:whole], counter(nonce, lead), &sum, encrypted[:whole-lead])
 	a.crypt(encrypted[whole:], plain[whole:], counter(nonce, whole))
-	hash(&a.powers, &sum, encrypted[whole-lead:])
+	a.hash(&sum, encrypted[whole-lead:])
 	a.finish(&sum, nonce, len(plain), len(additional))
 	copy(all[len(all)-tagBytes:], sum[:])
 	return all
@@ -124,9 +135,9 @@ func (a *aead) open(dst, nonce, sealed, additional []byte) ([]byte, error) {
 	plain, whole := all[len(dst):], length/groupBytes*groupBytes
 	checkOverlap(plain, sealed, additional)
 	var sum block
-	hash(&a.powers, &sum, additional)
+	a.hash(&sum, additional)
 	a.cryptAndHash(plain[:whole], sealed[:whole], counter(nonce, 0), &sum, sealed[:whole])
-	hash(&a.powers, &sum, sealed[whole:length])
+	a.hash(&sum, sealed[whole:length])
 	a.crypt(plain[whole:], sealed[whole:length], counter(nonce, whole))
 	a.finish(&sum, nonce, length, len(additional))
 	if subtle.ConstantTimeCompare(sum[:], sealed[length:]) != 1 {
@@ -141,7 +152,7 @@ func (a *aead) cryptAndHash(dst, src []byte, first block, sum *block, data []byt
 	if len(src) == 0 {
 		return
 	}
-	cryptAndHashGroups(&a.words, a.rounds, &first, &dst[0], &src[0], &a.powers, sum, &data[0], len(src)/groupBytes)
+	a.cryptAndHashGroups(&first, &dst[0], &src[0], sum, &data[0], len(src)/groupBytes)
 }
 
 // counter returns the counter block for an offset in a message. The block before offset 0 encrypts the tag.
@@ -156,6 +167,6 @@ func (a *aead) finish(sum *block, nonce []byte, length, additional int) {
 	var lengths block
 	binary.BigEndian.PutUint64(lengths[:8], 8*uint64(additional))
 	binary.BigEndian.PutUint64(lengths[8:], 8*uint64(length))
-	hash(&a.powers, sum, lengths[:])
+	a.hash(sum, lengths[:])
 	a.crypt(sum[:], sum[:], counter(nonce, -blockBytes))
 }
