@@ -14,8 +14,8 @@ const (
 	firstReadStripes = 4         // a shorter run always uses the page cache
 	firstReadBytes   = 128 << 10 // and so does a run of smaller shards
 
-	// fillingMiss is the miss of a run that fills the page cache. It is not the second, because a gateway may keep the data
-	// from then on. The count then begins again: if the run is missed once more, the page cache could not keep it.
+	// fillingMiss is the miss of a run that fills the page cache. It is not the second, because much data is read exactly
+	// twice. The count then begins again: if the run is missed once more, the page cache could not keep it.
 	fillingMiss = 3
 )
 
