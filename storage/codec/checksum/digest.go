@@ -59,8 +59,11 @@ func (s *Digests) New(size int64, withSHA256 bool) *Digest {
 // Add appends p, which must not change until Settle or Drop allows it. Add returns the total number of bytes added so
 // far.
 func (d *Digest) Add(p []byte) int64 {
+	if len(p) == 0 { // even an empty write would touch hashes that a batch owns
+		return d.added
+	}
 	queued, forSHA := false, false
-	if d.pool != nil && len(p) > 0 {
+	if d.pool != nil {
 		queued, forSHA = d.enqueue(p)
 	}
 	d.added += int64(len(p))

@@ -79,7 +79,7 @@ func hashRandomBody(t *testing.T, all *Digests, rng *rand.Rand) {
 	body := testkit.Content(rng.Uint64(), rng.IntN(2<<20))
 	d := all.New(int64(len(body)), rng.IntN(4) > 0)
 	for off := 0; off < len(body); {
-		n := min(len(body)-off, []int{64 << 10, 1 << 20, rng.IntN(200), rng.IntN(300_000)}[rng.IntN(4)])
+		n := min(len(body)-off, []int{0, 64 << 10, 1 << 20, rng.IntN(200), rng.IntN(300_000)}[rng.IntN(5)])
 		d.Add(body[off : off+n])
 		if off += n; rng.IntN(4) == 0 {
 			d.Settle(int64(rng.IntN(off + 1)))
