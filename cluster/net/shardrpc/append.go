@@ -55,7 +55,7 @@ func checkAppend(h *storage.ShardHeader, payload []byte) error {
 // send starts an append that has passed the gates.
 func (s *store) send(t *transfer, h storage.ShardHeader, payload []byte, finish func(error)) {
 	c := &appendCall{store: s, header: h, payload: payload, finish: finish, transfer: t}
-	s.peer.appender(len(payload)).enqueue(c)
+	s.peer.appender(c).enqueue(c)
 }
 
 // Append implements storage.ShardStore. While the drive or its node returns Busy, it waits and retries until ctx ends.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,7 @@ type Config struct {
 	NodeBytesMax  int64 // bytes in progress per node, separately for appends and reads; 0 means 64 MiB. The limit for calls is four times that of a drive
 	DriveBytesMax int64 // part of these bytes per drive; 0 means 16 MiB
 	DriveCallsMax int   // calls in progress per drive, separately for appends and reads; 0 means 256
+	Cores         int   // of this process, which limit the lanes to a near node; 0 means GOMAXPROCS
 }
 
 // reachableFor is how long a result of Config.Reachable is cached, because the data path needs it for every shard.
@@ -73,6 +75,7 @@ func NewClient(cfg Config) *Client {
 	setDefault(&cfg.NodeBytesMax, 64<<20)
 	setDefault(&cfg.DriveBytesMax, 16<<20)
 	setDefault(&cfg.DriveCallsMax, 256)
+	setDefault(&cfg.Cores, runtime.GOMAXPROCS(0))
 	c := &Client{cfg: cfg, began: time.Now()}
 	c.ctx, c.end = context.WithCancel(context.Background())
 	c.mu.peers = map[topology.NodeID]*peer{}

@@ -11,8 +11,9 @@
 // # Appends
 //
 // All appends from one node to another share two lanes, one for small payloads and one for large
-// ones. So a small write neither needs a lane of its own nor waits for a large one. A link with a
-// long round trip gets more lanes for large payloads. All waiting appends are sent as one message:
+// ones. So a small write neither needs a lane of its own nor waits for a large one. Under load, a
+// link with a long round trip gets more lanes for large payloads. So does a short and fast link if
+// this node has eight or more cores. All waiting appends of a lane are sent as one message:
 // a nodepb.ShardAppendBatch, followed by the payloads in its order. Responses arrive in any order,
 // many in one message. The caller owns a payload again when its append has a result.
 //

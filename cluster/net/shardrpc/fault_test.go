@@ -375,7 +375,7 @@ func TestIdleStreamsEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(2 * time.Minute)
-			l := f.client.peer("n1").appender(300_000)
+			l := &f.client.peer("n1").appenders[laneFor(300_000)]
 			l.mu.Lock()
 			if l.running || len(l.sent) > 0 {
 				t.Error("an idle stream is still open")

@@ -4,12 +4,14 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"cairn/cluster/net/rpc"
 	"cairn/proto/nodepb"
+	"cairn/storage"
 )
 
 // Services of lanes.
@@ -32,8 +34,11 @@ const (
 
 	// By default, Linux lets a TCP connection have about 3 MB in flight. A fast link with a long round trip needs more.
 	largeLanes = 6
-	laneBytes  = 2 << 20               // appends in progress from which the next lane is used ...
-	longTrip   = 15 * time.Millisecond // ... if the round trip is at least this long
+	laneBytes  = 2 << 20               // appends in progress from which another lane is opened
+	longTrip   = 15 * time.Millisecond // from this round trip on, a node is far
+
+	// To a near node, the core that encrypts and sends limits a lane. That work is less than a quarter of an upload.
+	coresPerLane = 4
 )
 
 // laneFor returns the index of the lane for a payload of n bytes. Small payloads use a separate lane, so that they
@@ -45,18 +50,39 @@ func laneFor(n int) int {
 	return 1
 }
 
-// appender returns the appender for appends of n bytes.
-func (p *peer) appender(n int) *appender {
-	if laneFor(n) == 0 {
+// appender returns the appender for an append.
+func (p *peer) appender(c *appendCall) *appender {
+	switch {
+	case laneFor(len(c.payload)) == 0:
 		return &p.appenders[0]
+	case p.roundTrip() >= longTrip:
+		return p.farLane()
 	}
-	return p.largeLane()
+	return p.nearLane(&c.header.ID.Chunk)
 }
 
-// largeLane returns the first lane for large appends that has room, or else the least busy one.
-func (p *peer) largeLane() *appender {
+// nearLane returns the lane for the large appends of a chunk to a near node. They share a lane, so that a hard disk gets
+// its bursts in one piece. A slow link has only one lane, because more would starve each other.
+func (p *peer) nearLane(chunk *storage.ChunkID) *appender {
+	lanes := min(largeLanes, p.client.cfg.Cores/coresPerLane)
+	first := &p.appenders[1]
+	if lanes <= 1 || p.out.recentRate(rateExpiry) < fastRate {
+		return first
+	}
+	own := &p.appenders[1+crc32.ChecksumIEEE(chunk[:])%uint32(lanes)]
+	if own.ready.Load() {
+		return own
+	}
+	if first.bytes.Load() >= laneBytes {
+		own.warm()
+	}
+	return first
+}
+
+// farLane returns the first lane for large appends that has room, or else the least busy one.
+func (p *peer) farLane() *appender {
 	best := &p.appenders[1]
-	for i := 2; i < len(p.appenders) && best.bytes.Load() >= laneBytes && p.roundTrip() >= longTrip; i++ {
+	for i := 2; i < len(p.appenders) && best.bytes.Load() >= laneBytes; i++ {
 		l := &p.appenders[i]
 		if !l.ready.Load() {
 			l.warm()
