@@ -32,6 +32,16 @@ const (
 	mergedFill   = 0.5  // maximum Fill of a merged range
 )
 
+// Limits of splits on a single node. One goroutine applies a range's writes, and has up to a twelfth of their work.
+const (
+	coresPerRange = 8
+	soleThreshold = 4 // multiple of Loads.Threshold: below it, smaller batches cost more than a second goroutine gains
+	soleVotersMin = 3 // with fewer drives, each of them has every write, and its writer is as busy as that goroutine
+)
+
+// SplitsAlone reports whether a node with that many cores splits ranges by load even if there is no other node.
+func SplitsAlone(cores int) bool { return cores >= 2*coresPerRange }
+
 // RangeLoad is a range with its load.
 type RangeLoad struct {
 	topology.Group
@@ -70,6 +80,7 @@ type Loads struct {
 	Threshold float64                    // the load that one node leads before ranges split
 	Swapping  bool                       // a Swap was requested that the ranges may not show yet
 	TwoNodes  bool                       // the store has a Primary
+	Cores     int                        // of the node that plans
 
 	View       *View // of a new group; nil: no voter moves because of size
 	RangeBytes int64 // size of a range whose Fill is 1, at most
@@ -101,6 +112,8 @@ func (l *Loads) Steps() []Step {
 		if len(b.steps) == 0 && !b.moveVoterToLead() && !b.moveVoter() {
 			b.trim()
 		}
+	} else {
+		b.splitForCores()
 	}
 	if len(b.steps) == 0 {
 		b.merge()
@@ -195,6 +208,33 @@ func (b *loadPlanner) splitDominant() {
 			b.split(r, math.Floor(shares/2)/shares)
 		}
 	}
+}
+
+// splitForCores halves the range with the most writes on a single node, until there is a busy range for every
+// coresPerRange cores. Reads do not count, because they use all cores anyway.
+func (b *loadPlanner) splitForCores() {
+	var busiest *RangeLoad
+	busy := 0
+	for i := range b.Ranges {
+		r := &b.Ranges[i]
+		if r.Writes >= b.Threshold {
+			busy++
+		}
+		if b.splitsAlone(r) && (busiest == nil || r.Writes > busiest.Writes) {
+			busiest = r
+		}
+	}
+	if busiest != nil && b.splitsLeft > 0 && busy < b.Cores/coresPerRange {
+		b.steps = append(b.steps, Step{Group: busiest.ID, Split: 0.5})
+	}
+}
+
+// splitsAlone reports whether a range has all its voters on one node, and would gain from a split there.
+func (b *loadPlanner) splitsAlone(r *RangeLoad) bool {
+	if r.Writes < soleThreshold*b.Threshold || !r.Divisible || r.InCooldown || len(r.Replicas) < soleVotersMin || b.changing(r) {
+		return false
+	}
+	return !slices.ContainsFunc(r.Replicas, func(m topology.Replica) bool { return b.Drives[m.Drive].Node != r.Leader })
 }
 
 // peakReduction returns by how much the greater of two loads falls if the amount moves from the first to the second.

@@ -183,6 +183,65 @@ func TestLoadCausesNoStepThatCannotHelp(t *testing.T) {
 	}
 }
 
+// newSingleNode returns one node with one range, which has a voter on each drive.
+func newSingleNode(t *testing.T, cores, drives int, writes float64) *loadModel {
+	m := newLoadModel(t, 1, writes, 0)
+	m.Cores, m.Ranges[0].Replicas = cores, nil
+	for i := range drives {
+		d := m.drives[0]
+		d.ID = storage.DriveID{byte(i + 1)}
+		m.Drives[d.ID] = d
+		m.Ranges[0].Replicas = append(m.Ranges[0].Replicas, voterOn(d.ID))
+	}
+	return m
+}
+
+func TestRangesOfASingleNodeGrowWithItsCoresAndWrites(t *testing.T) {
+	for _, c := range []struct {
+		cores, drives int
+		writes        float64
+		want          int
+	}{
+		{2, 5, 1e5, 1}, {15, 5, 1e5, 1}, {16, 5, 1e5, 2}, {32, 3, 1e5, 4}, {128, 5, 1e5, smallPerNode},
+		{32, 1, 1e5, 1}, {32, 2, 1e5, 1}, {32, 5, 3900, 1}, {32, 5, 5000, 2},
+	} {
+		m := newSingleNode(t, c.cores, c.drives, c.writes)
+		if m.settle(); len(m.Ranges) != c.want {
+			t.Errorf("%+v: got %d ranges", c, len(m.Ranges))
+		}
+		for i := range m.Ranges {
+			r := &m.Ranges[i]
+			if Idle(r.load(), m.Threshold) {
+				t.Errorf("%+v: range %d is idle, so a merge could undo its split", c, r.ID)
+			}
+			r.Writes, r.Unused = 0, true
+		}
+		if m.settle(); len(m.Ranges) != 1 {
+			t.Errorf("%+v: %d idle ranges remain", c, len(m.Ranges))
+		}
+	}
+}
+
+func TestCoresCauseNoSplitThatCannotHelp(t *testing.T) {
+	for name, change := range map[string]func(*loadModel){
+		"only reads":               func(m *loadModel) { m.Ranges[0].Writes, m.Ranges[0].Reads = 0, 1e6 },
+		"no key divides it":        func(m *loadModel) { m.Ranges[0].Divisible = false },
+		"a split has failed":       func(m *loadModel) { m.Ranges[0].InCooldown = true },
+		"a replica is being added": func(m *loadModel) { m.Ranges[0].Replicas[0].Voter = false },
+		"the other nodes are unfit": func(m *loadModel) {
+			*m = *newLoadModel(t, 6, 1e5, 0)
+			m.Cores = 32
+			m.MayLead = func(id storage.DriveID) bool { return m.Drives[id].Node == m.Ranges[0].Leader }
+		},
+	} {
+		m := newSingleNode(t, 32, 5, 1e5)
+		change(m)
+		if steps := m.Steps(); len(steps) > 0 {
+			t.Errorf("%s: got the steps %+v, want none", name, steps)
+		}
+	}
+}
+
 func TestBusyHeldOrLargeRangesDoNotMerge(t *testing.T) {
 	for name, change := range map[string]func(left, right *RangeLoad){
 		"":                   func(_, _ *RangeLoad) {},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -50,6 +51,7 @@ type Config struct {
 	RoundTrip func(topology.NodeID) (time.Duration, bool) // never blocks; nil: distance is ignored
 
 	Threshold  float64       // see plan.Loads; 0: the load is only measured
+	Cores      int           // of this process; default GOMAXPROCS
 	Every      time.Duration // length of a period; default 5 s
 	Cooldown   time.Duration // between two moves in one range; default 30 s
 	CopyAfter  time.Duration // how long a range must be busy before its voters move; default 1 min
@@ -60,6 +62,9 @@ type Config struct {
 func (c *Config) setDefaults() {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Cores <= 0 {
+		c.Cores = runtime.GOMAXPROCS(0)
 	}
 	for d, usual := range map[*time.Duration]time.Duration{
 		&c.Every: 5 * time.Second, &c.Cooldown: 30 * time.Second, &c.CopyAfter: time.Minute, &c.MergeAfter: 10 * time.Minute,
@@ -150,7 +155,8 @@ func (b *Balancer) measure(t *topology.Topology, groups []multiraft.GroupStatus)
 		}
 	}
 	size := uint64(0)
-	if b.cfg.Peer != nil && b.cfg.Threshold > 0 {
+	maySplit := b.cfg.Peer != nil || plan.SplitsAlone(b.cfg.Cores)
+	if maySplit && b.cfg.Threshold > 0 {
 		size = samplesMax
 	}
 	ended := b.cfg.Meter.rotate(slices.Collect(maps.Keys(led)), size)

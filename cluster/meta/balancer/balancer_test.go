@@ -122,6 +122,25 @@ func TestSplitNeedsLastingDivisibleLoad(t *testing.T) {
 	}
 }
 
+func TestSingleProcessSplitsOnlyWithManyCores(t *testing.T) {
+	for cores, want := range map[int]int{2: 0, 32: 1} {
+		bubble.Test(t, func(t *testing.T) {
+			w := newWorld(50)
+			w.cfg.Peer, w.cfg.Cores = nil, cores
+			for id, d := range w.topology.Drives {
+				d.Node = w.cfg.Self
+				w.topology.Drives[id] = d
+			}
+			w.after(0)
+			w.period(2000, uniform)
+			w.period(2000, uniform)
+			if len(w.splits) != want {
+				t.Errorf("%d cores: splits at %v, want %d", cores, w.splits, want)
+			}
+		})
+	}
+}
+
 func TestIdleRangesMergeOnlyWhenDue(t *testing.T) {
 	for _, byHand := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) {

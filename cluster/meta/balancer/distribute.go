@@ -116,7 +116,7 @@ func (b *Balancer) collect(ctx context.Context, t *topology.Topology) map[topolo
 // loads updates the history and returns the input of the plan. complete is false if the load of a range is unknown.
 func (b *Balancer) loads(t *topology.Topology, reports map[topology.GroupID]loadReport, now time.Time) (l *plan.Loads, complete bool) {
 	maps.DeleteFunc(b.history, func(g topology.GroupID, _ *rangeHistory) bool { _, exists := t.Groups[g]; return !exists })
-	l, complete = &plan.Loads{Drives: t.Drives, MayLead: b.cfg.Placer.MayLead, Threshold: b.cfg.Threshold}, true
+	l, complete = &plan.Loads{Drives: t.Drives, MayLead: b.cfg.Placer.MayLead, Threshold: b.cfg.Threshold, Cores: b.cfg.Cores}, true
 	l.TwoNodes = plan.Primary(t, plan.VoterCandidates(t)) != ""
 	l.Swapping = now.Sub(b.swapped) < swapVisibleAfter
 	if b.turn++; !t.Paused {
