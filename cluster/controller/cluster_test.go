@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -929,12 +930,10 @@ func TestConfigLease(t *testing.T) {
 			if n, err := buckets(); err == nil && n != i+1 {
 				t.Fatalf("an old configuration was acted on: %d buckets, want %d", n, i+1)
 			}
-			m.within(5*time.Second, "the follower knows", func() string {
-				if n, err := buckets(); err != nil || n != i+1 {
-					return fmt.Sprint(n, err)
-				}
-				return ""
-			})
+			synctest.Wait()
+			if n, err := buckets(); err != nil || n != i+1 {
+				t.Fatalf("before the next heartbeat, the follower has %d buckets (%v), want %d", n, err, i+1)
+			}
 		}
 		// Cut off, it may act on what it has until its lease is over, and nothing is acknowledged before.
 		m.cut("hole", []topology.NodeID{follower.n.id}, slices.Collect(maps.Keys(m.nodes)))

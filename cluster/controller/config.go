@@ -45,6 +45,7 @@ type Groups interface {
 	Read(ctx context.Context, g topology.GroupID, fn func(r pebble.Reader) error) error
 	ReadSnapshot(ctx context.Context, g topology.GroupID, fn func(r pebble.Reader, cut <-chan struct{}) error) error
 	ReadLocal(g topology.GroupID, fn func(r pebble.Reader) error) error
+	AnnounceCommit(g topology.GroupID)
 	EachReplica(g topology.GroupID, fn func(topology.ReplicaID, pebble.Reader) error) error
 	Distrust(id topology.ReplicaID, why error)
 	WaitLeader(ctx context.Context, g topology.GroupID) error

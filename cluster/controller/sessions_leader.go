@@ -222,6 +222,8 @@ func (ss *sessions) awaitConfig(ctx context.Context, config uint64) error {
 	if !leads {
 		return errs.New(errs.NotLeader, "configuration", "", "")
 	}
+	// Until its copy has the change, a notified node sends every read of the configuration here.
+	ss.cfg.Groups.AnnounceCommit(topology.SystemGroup)
 	ss.table.beginTerm(term)
 	nodes, err := ss.readNodes()
 	if err != nil {

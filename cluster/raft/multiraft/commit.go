@@ -13,18 +13,37 @@ import (
 // of a group on other nodes (the topology, the creation of a range) should not wait that long. So after a heartbeat to
 // a peer that has the whole log but does not know of the last commit, the leader sends the commit index once.
 
+// AnnounceCommit sends the commit index of a group to each follower as soon as that has the whole log, without waiting
+// for a heartbeat. It does not wait, and does nothing unless the group is led here.
+func (h *Host) AnnounceCommit(id topology.GroupID) {
+	r, err := h.leader("multiraft.announce", id)
+	if err != nil {
+		return
+	}
+	l := r.lead.Load()
+	if l == nil {
+		return
+	}
+	raise(&l.announced, r.raft.CommitIndex())
+	for _, s := range r.configuration().Servers {
+		if peer := topology.ReplicaID(s.ID); peer != r.id && !r.stoodInFor(peer) {
+			(&trans{r}).tellCommit(l, s.ID)
+		}
+	}
+}
+
 // tell records the commit index that a peer has learned from an append that it acknowledged. It is limited to the part
-// of the peer's log that is known to match the leader's.
-func (l *leadership) tell(id topology.ReplicaID, req *raft.AppendEntriesRequest) {
+// of the peer's log that is known to match the leader's. tell reports whether the peer has missed an AnnounceCommit.
+func (l *leadership) tell(id topology.ReplicaID, req *raft.AppendEntriesRequest) (missed bool) {
 	commit := min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.told[id] = max(l.mu.told[id], commit)
+	return l.mu.told[id] < l.announced.Load()
 }
 
-// tellCommit sends the latest commit index to a peer that does not know it. It is called after the peer acknowledged a
-// heartbeat. It does not wait.
-func (t *trans) tellCommit(l *leadership, id raft.ServerID, beat *raft.AppendEntriesRequest) {
+// tellCommit sends the latest commit index to a peer that has the whole log and does not know it. It does not wait.
+func (t *trans) tellCommit(l *leadership, id raft.ServerID) {
 	r, peer := t.r, topology.ReplicaID(id)
 	index, term := r.view.Last()
 	commit := r.raft.CommitIndex()
@@ -41,7 +60,7 @@ func (t *trans) tellCommit(l *leadership, id raft.ServerID, beat *raft.AppendEnt
 		return
 	}
 	req := &raft.AppendEntriesRequest{
-		RPCHeader: beat.RPCHeader, Leader: beat.Leader, Term: beat.Term,
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(r.id), Addr: []byte(r.id), Term: l.term,
 		PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: commit, // not beyond PrevLogEntry, because raft would accept it
 	}
 	r.spawn(func() {

@@ -69,6 +69,7 @@ type leadership struct {
 
 	inherited uint64 // last index at the election; any entry up to it may be committed
 	commits   commitSamples
+	announced atomic.Uint64 // commit index of the last AnnounceCommit
 
 	noLease atomic.Bool // permanently
 	lease   atomic.Pointer[lease]

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -521,6 +522,24 @@ func TestFollowersLearnOfCommits(t *testing.T) {
 			t.Error("the leader changed")
 		}
 		o.close()
+	})
+}
+
+func TestAnnouncedCommitReachesFollowersWithoutAHeartbeat(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		o := newTrio(t, Config{CommitTimeout: time.Hour})
+		defer o.close()
+		leader := o.cells[o.leader()]
+		for round := range uint64(20) { // a follower may store the entry before or after the announcement
+			leader.propose(1, fmt.Sprint("last", round))
+			leader.h.AnnounceCommit(1)
+			synctest.Wait()
+			for i, c := range o.cells {
+				if n, err := tapeLen(c.h.drive(driveID(i)).db(), 1); n != round+1 || err != nil {
+					t.Fatalf("process %d has applied %d commands (%v), want %d", i, n, err, round+1)
+				}
+			}
+		}
 	})
 }
 

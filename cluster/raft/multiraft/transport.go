@@ -427,10 +427,8 @@ func (t *trans) send(ctx context.Context, id raft.ServerID, req *raft.AppendEntr
 		}
 		if l := r.lead.Load(); r.h.cfg.Remote != nil && l != nil && l.term == req.Term && a.Term == req.Term {
 			l.ack(topology.ReplicaID(id), sent, r.configuration().Servers)
-			if IsHeartbeat(req) {
-				t.tellCommit(l, id, req)
-			} else {
-				l.tell(topology.ReplicaID(id), req)
+			if IsHeartbeat(req) || l.tell(topology.ReplicaID(id), req) {
+				t.tellCommit(l, id)
 			}
 		}
 	}
