@@ -616,18 +616,17 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 	}
 	store := func() string { return n.storeID }
 	format := func() topology.Format { return c.Controller.Topology().Format }
-	gate := func(id topology.NodeID) error { return c.Controller.CheckGeneration(id) }
 	n.client = rpc.NewClient(rpc.ClientConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Dial: n.dial, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
 		Addresses:       func(id topology.NodeID) []string { return c.Controller.Addresses(id) },
 		OnGreetingError: func(err error) { c.Controller.NoteRefusal(err) },
-		Gate:            gate,
+		Gate:            n.gate,
 	})
 	cfg.Cluster.Network = n.client
 	n.server = rpc.NewServer(rpc.ServerConfig{
 		Self: n.self, StoreID: store, Format: format, Identity: identity, Software: c.env.Version, Logger: c.env.Logger, Now: n.now, WideGCM: c.WideGCM,
 		Admit: func(id topology.NodeID) error { return c.Controller.Member(id) },
-		Gate:  gate,
+		Gate:  n.gate,
 		Alone: func() bool { return len(c.Controller.Topology().Nodes) == 1 },
 		Era:   func() topology.Era { return topology.EraOf(c.Controller.Topology().Version) },
 	})
@@ -651,6 +650,9 @@ func (n *node) connect(cfg *controller.Config) (err error) {
 	cfg.Cluster.StoreID, cfg.Cluster.SealedCA = n.storeID, n.sealed
 	return nil
 }
+
+// gate is the rpc.Gate of all connections.
+func (n *node) gate(id topology.NodeID) error { return n.c.Controller.CheckGeneration(id) }
 
 // heard implements multiraft.Config.Heard.
 func (n *node) heard(g topology.GroupID, from topology.ReplicaID, within time.Duration) bool {
@@ -686,7 +688,7 @@ func (n *node) readBounds(ctx context.Context, g topology.GroupID) (topology.Bou
 // setGroups creates the router. It needs the Raft groups, which need the results of connect.
 func (n *node) setGroups(host metarpc.Host) {
 	n.router = metarpc.NewRouter(metarpc.Config{
-		Self: n.self, Host: host, Conn: n.client.ConnOf(rpc.Meta),
+		Self: n.self, Host: host, Conn: n.client.ConnOf(rpc.Meta), Lane: n.client.Lane, Gate: n.gate,
 		Topology: func() *topology.Topology { return n.c.Controller.Topology() },
 		Resolve: func(g topology.GroupID, r topology.ReplicaID) (topology.NodeID, bool) {
 			return n.c.Controller.Resolve(g, r)
@@ -702,10 +704,11 @@ func (n *node) serve() {
 		ReservedBytes: c.Memory.Peers / 4,
 	})
 	n.raft.Register(n.server, c.Groups.Transport())
-	metarpc.Register(n.server, metarpc.ServerConfig{
+	meta := metarpc.Register(n.server, metarpc.ServerConfig{
 		Self: n.self, Host: c.metered(), Topology: c.Controller.Topology, Caller: rpc.Caller, Resolve: c.Controller.Resolve, Memory: c.Controller.Memory,
 		Served: c.meter.Read, Forwarded: c.meter.Forwarded,
 	})
+	n.server.HandleLanes(meta.Lanes(n.server.Draining()))
 	nodepb.RegisterLoadServer(n.server, c.balancer.Server())
 	nodepb.RegisterRateLimitsServer(n.server, &c.rateLedger)
 	shardrpc.Register(n.server, n.drives)
@@ -857,6 +860,9 @@ func (n *node) close() {
 	}
 	if n.shards != nil {
 		n.shards.Close()
+	}
+	if n.router != nil {
+		n.router.Close()
 	}
 	if n.server != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)

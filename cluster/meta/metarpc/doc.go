@@ -11,4 +11,8 @@
 // within AnswerTimeout is abandoned, and all other members are asked who leads. A node that has
 // become silent is not taken for the leader only because others still name it. A proposal whose
 // response was lost is sent again under its ID, to the leader of that moment.
+//
+// A gRPC call costs more than a small command. So a node with several proposals in progress to
+// another one opens a lane (pipe.go), on which they share writes. Each keeps its own deadline and
+// result, and none waits for another. Without a lane, as to an earlier release, they stay calls.
 package metarpc

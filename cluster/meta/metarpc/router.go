@@ -26,6 +26,9 @@ type Config struct {
 	Topology func() *topology.Topology                               // never nil
 	// Resolve finds the node of a replica that the topology does not name (yet). nil: such replicas are not found.
 	Resolve func(topology.GroupID, topology.ReplicaID) (topology.NodeID, bool)
+	// Lane opens a connection for many proposals. Use the method of rpc.Client. nil: each proposal is a separate call.
+	Lane func(ctx context.Context, node topology.NodeID, service string, owes func() bool) (*rpc.Lane, error)
+	Gate rpc.Gate // that of Conn, because an open lane has none
 
 	// AnswerTimeout is how long a leader on another node may take for one call before others are asked whether it still
 	// leads. It doubles while the same leader is slow. 0 is 1.5 s.
@@ -39,11 +42,15 @@ type Config struct {
 // Router finds the leader of a group and sends requests to it. In a cluster, a metaclient.Client proposes and reads
 // through a Router. It is safe for concurrent use.
 type Router struct {
-	cfg Config
-	mu  struct {
+	cfg     Config
+	ctx     context.Context // of lanes; ends with Close
+	end     context.CancelFunc
+	running sync.WaitGroup // goroutines of lanes
+	mu      struct {
 		sync.Mutex
-		groups   map[topology.GroupID]*leader
-		suspects map[topology.NodeID]time.Time // when it last did not respond to a call
+		forwarders map[topology.NodeID]*forwarder
+		groups     map[topology.GroupID]*leader
+		suspects   map[topology.NodeID]time.Time // when it last did not respond to a call
 	}
 }
 
@@ -72,7 +79,7 @@ const (
 	heavyFactor = 8               // more time for queries that read a lot
 )
 
-// NewRouter returns a Router.
+// NewRouter returns a Router. If it has Config.Lane, it must be closed.
 func NewRouter(cfg Config) *Router {
 	if cfg.AnswerTimeout == 0 {
 		cfg.AnswerTimeout = 1500 * time.Millisecond
@@ -86,7 +93,28 @@ func NewRouter(cfg Config) *Router {
 	r := &Router{cfg: cfg}
 	r.mu.groups = map[topology.GroupID]*leader{}
 	r.mu.suspects = map[topology.NodeID]time.Time{}
+	r.mu.forwarders = map[topology.NodeID]*forwarder{}
+	r.ctx, r.end = context.WithCancel(context.Background())
 	return r
+}
+
+// start runs f in a goroutine for which Close waits. It returns false after Close.
+func (r *Router) start(f func()) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ctx.Err() != nil {
+		return false
+	}
+	r.running.Go(f)
+	return true
+}
+
+// Close ends the lanes. Later proposals are separate calls.
+func (r *Router) Close() {
+	r.mu.Lock()
+	r.end()
+	r.mu.Unlock()
+	r.running.Wait()
 }
 
 // Read calls fn with the group's state if the leader is on this node. Otherwise, it returns NotLeader.
@@ -122,10 +150,10 @@ func (r *Router) Propose(ctx context.Context, g topology.GroupID, data []byte) (
 	}
 	r.hint(g, err)
 	unknown := false
-	err = r.atLeaderUntil(ctx, g, 1, func() bool { return unknown }, func(ctx context.Context, m nodepb.MetaClient) error {
-		ans, err := m.Propose(ctx, &nodepb.ProposeRequest{Group: uint64(g), Data: data})
+	err = r.atLeaderUntil(ctx, g, 1, func() bool { return unknown }, func(ctx context.Context, n topology.NodeID, m nodepb.MetaClient) error {
+		result, err := r.forwarderTo(n).propose(ctx, m, &nodepb.ProposeRequest{Group: uint64(g), Data: data})
 		if err == nil {
-			res = ans.Result
+			res = result
 		} else if errs.Is(err, errs.OutcomeUnknown) || !answered(err) && !rpc.NotSent(err) {
 			unknown = true
 		}
@@ -157,12 +185,13 @@ func refused(err error) bool {
 // fn again with another one. Each call gets a context that ends after factor times AnswerTimeout, or only with ctx if
 // factor is 0. The error is that of the last call.
 func (r *Router) atLeader(ctx context.Context, g topology.GroupID, factor int, fn func(context.Context, nodepb.MetaClient) error) error {
-	return r.atLeaderUntil(ctx, g, factor, func() bool { return false }, fn)
+	call := func(ctx context.Context, _ topology.NodeID, m nodepb.MetaClient) error { return fn(ctx, m) }
+	return r.atLeaderUntil(ctx, g, factor, func() bool { return false }, call)
 }
 
 // atLeaderUntil is atLeader, but calls no further node once stop returns true.
 func (r *Router) atLeaderUntil(
-	ctx context.Context, g topology.GroupID, factor int, stop func() bool, fn func(context.Context, nodepb.MetaClient) error,
+	ctx context.Context, g topology.GroupID, factor int, stop func() bool, fn func(context.Context, topology.NodeID, nodepb.MetaClient) error,
 ) error {
 	var err error
 	for hop := 0; hop < hopsMax && !stop(); hop++ {
@@ -183,7 +212,7 @@ func (r *Router) atLeaderUntil(
 		if timeout > 0 {
 			call, cancel = context.WithTimeout(ctx, timeout)
 		}
-		err = fn(call, nodepb.NewMetaClient(cc))
+		err = fn(call, node, nodepb.NewMetaClient(cc))
 		cancel()
 		switch {
 		case err == nil:

@@ -95,6 +95,11 @@ func (s *Server) admit(ctx context.Context, places chan struct{}) (func(), error
 	if err != nil {
 		return nil, err
 	}
+	return s.admitNode(node, places)
+}
+
+// admitNode is admit for a caller that is authenticated.
+func (s *Server) admitNode(node topology.NodeID, places chan struct{}) (func(), error) {
 	if n, ok := s.cfg.Topology().Nodes[node]; ok && n.State == topology.NodeRemoved {
 		return nil, errs.New(errs.AccessDenied, "metarpc", string(node), "the node was removed from the cluster: let it join again under a new name")
 	}
@@ -114,24 +119,34 @@ func (s *Server) noteCaller(ctx context.Context, g topology.GroupID) {
 
 // Propose commits a command.
 func (s *Server) Propose(ctx context.Context, req *nodepb.ProposeRequest) (*nodepb.ProposeAnswer, error) {
-	done, err := s.admit(ctx, s.calls)
+	from, err := s.cfg.Caller(ctx)
+	if err != nil {
+		return nil, err
+	}
+	done, err := s.admitNode(from, s.calls)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
+	res, err := s.propose(ctx, from, req)
+	if err != nil {
+		return nil, err
+	}
+	return &nodepb.ProposeAnswer{Result: res}, nil
+}
+
+// propose commits a command that was admitted.
+func (s *Server) propose(ctx context.Context, from topology.NodeID, req *nodepb.ProposeRequest) ([]byte, error) {
 	// Every replica must be able to apply what is committed, including those of this node.
 	if v := metapb.CommandVersion(req.Data); v > uint64(topology.FormatNewest) {
 		return nil, errs.Newf(errs.NotImplemented, "metarpc.propose", string(s.cfg.Self),
 			"a command of format %d, and this node knows formats up to %d: run the newer release here", v, topology.FormatNewest)
 	}
 	res, err := s.cfg.Host.Propose(ctx, topology.GroupID(req.Group), req.Data)
-	if err == nil {
-		s.noteCaller(ctx, topology.GroupID(req.Group))
+	if err == nil && s.cfg.Forwarded != nil {
+		s.cfg.Forwarded(topology.GroupID(req.Group), from)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return &nodepb.ProposeAnswer{Result: res}, nil
+	return res, err
 }
 
 // Leader returns the leader of a group.
