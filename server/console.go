@@ -37,7 +37,7 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 		return nil, nil, err
 	}
 	users := people{s.finder, s.core.Identities, s.core.Directory, s.env.Now, s.rootKeys, &outageSessions{}, s.isLeaderless}
-	h, err := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: consoleRights{s}, People: users,
+	h := console.New(console.Config{S3: signedHere(api), Admin: signedHere(admin), Rights: consoleRights{s}, People: users,
 		Region: s.cfg.Region, Now: s.env.Now, Logger: s.env.Logger, Logins: logins,
 		Links:  heldLinks{s.newLinkStore(), s},
 		Record: s.recordConsole, ArchiveBytesMax: s.memory.Archives, DocumentBytesMax: s.memory.Admin,
@@ -47,9 +47,6 @@ func (s *Server) consoleServer(l net.Listener, api, admin http.Handler) (*http.S
 				Version: s.env.Version, Store: s.core.Controller.StoreID(), Node: s.cfg.Node, S3: s.urlAt(host), Region: s.cfg.Region,
 			}
 		}})
-	if err != nil {
-		return nil, nil, err
-	}
 	limited := conns.Limit(l, s.files.Admin, "console", s.env.Logger).Within(s.sockets)
 	return s.clientServer(routing.Deadlines(adminapi.MarkConsole(h)), limited), limited, nil
 }

@@ -21,6 +21,17 @@ func TestBundleKeepsPartsApartAndTheLinesOfItsModule(t *testing.T) {
 	}
 }
 
+func TestStartPreparesNoPages(t *testing.T) {
+	pages := testing.AllocsPerRun(1, func() {
+		if _, err := newPages(nil); err != nil {
+			t.Error(err)
+		}
+	})
+	if start := testing.AllocsPerRun(1, func() { New(Config{}) }); start >= pages {
+		t.Errorf("a start makes %.0f allocations, want fewer than the %.0f of the pages", start, pages)
+	}
+}
+
 // A browser rejects a whole module that declares a name twice.
 func TestBundlesDeclareNoNameTwice(t *testing.T) {
 	all, err := newPages(nil)

@@ -152,7 +152,7 @@ type console struct {
 }
 
 // New returns the handler of the console.
-func New(cfg Config) (http.Handler, error) {
+func New(cfg Config) http.Handler {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
@@ -168,12 +168,8 @@ func New(cfg Config) (http.Handler, error) {
 	c := &console{cfg: cfg, signer: sigv4.NewVerifier(), archives: routing.NewSlotBudget(archivesMax),
 		listings: newListingQueue(), entries: routing.NewMemoryBudget(cfg.ArchiveBytesMax),
 		folders: routing.NewMemoryBudget(cfg.DocumentBytesMax)}
-	pages, err := newPages(c.logins())
-	if err != nil {
-		return nil, err
-	}
 	mux := routing.NewMux(routing.MuxConfig{Routes: Routes(), Authorize: c.authorize, Refuse: refuseRequest, BytesMax: cfg.DocumentBytesMax})
-	mux.HandleFunc("/", pages.ServeHTTP)
+	mux.HandleFunc("/", servePages(c.logins()))
 	mux.HandleFunc("POST /api/session", c.signIn)
 	mux.HandleFunc("GET /api/session", c.who)
 	mux.HandleFunc("DELETE /api/session", c.signOut)
@@ -202,7 +198,7 @@ func New(cfg Config) (http.Handler, error) {
 		mux.HandleFunc("DELETE /api/links/{id}", c.withPerson(c.revokeLink))
 		mux.HandleFunc("GET /link/{token}", c.visit)
 	}
-	return c.guard(mux), nil
+	return c.guard(mux)
 }
 
 // askedBy is a header of all requests of the pages, except those that the browser itself saves. Pages of other origins

@@ -79,7 +79,7 @@ func (s *stage) Proof(context.Context, Ticket) (string, error) { return "proof",
 func newStage(t *testing.T) *stage {
 	s := &stage{T: t, links: fakeLinks{}}
 	verifier := sigv4.NewVerifier()
-	h, err := New(Config{People: s, Links: s.links, Region: "us-east-1", About: func(string) About { return About{Version: "v"} },
+	h := New(Config{People: s, Links: s.links, Region: "us-east-1", About: func(string) About { return About{Version: "v"} },
 		S3: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			path, query, _ := strings.Cut(r.RequestURI, "?")
 			sr := sigv4.Request{Method: r.Method, Path: path, Query: query, Header: r.Header, Host: r.Host, ContentLength: r.ContentLength}
@@ -105,9 +105,6 @@ func newStage(t *testing.T) *stage {
 			w.Header().Set("WWW-Authenticate", "Basic")
 			w.WriteHeader(http.StatusForbidden)
 		})})
-	if err != nil {
-		t.Fatal(err)
-	}
 	server := httptest.NewServer(h)
 	t.Cleanup(server.Close)
 	s.url = server.URL + "/"

@@ -47,7 +47,7 @@ func (p *provider) redeem(_ context.Context, params url.Values) (_ string, info 
 func TestLoginElsewhere(t *testing.T) {
 	p := &provider{}
 	refused, shared := false, fakeLinks{"TOKEN": {}}
-	h, err := New(Config{People: newStage(t), Region: "us-east-1", About: func(string) About { return About{} },
+	h := New(Config{People: newStage(t), Region: "us-east-1", About: func(string) About { return About{} },
 		Logins: []Login{{Name: "Work", Role: "arn:role", Scope: "openid profile email", SignIn: p.signIn, Redeem: p.redeem}},
 		Links:  shared,
 		S3: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -65,9 +65,6 @@ func TestLoginElsewhere(t *testing.T) {
 			fmt.Fprintf(w, "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>ASIAONE</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>to.ken</SessionToken><Expiration>%s</Expiration></Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>",
 				time.Now().Add(time.Hour).UTC().Format(time.RFC3339))
 		})})
-	if err != nil {
-		t.Fatal(err)
-	}
 	do := func(r *http.Request) *http.Response {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)

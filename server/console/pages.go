@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"sync"
 )
 
 //go:embed app
@@ -51,6 +52,20 @@ func lookOf(r *http.Request) (l look) {
 	_, err := r.Cookie("cairn-known")
 	l.known = err == nil
 	return l
+}
+
+// servePages returns the handler of the files. Its first request prepares them, because that would be an eighth of the
+// work of a start, and many servers never show a page.
+func servePages(logins []string) http.HandlerFunc {
+	prepare := sync.OnceValues(func() (*pages, error) { return newPages(logins) })
+	return func(w http.ResponseWriter, r *http.Request) {
+		all, err := prepare()
+		if err != nil {
+			refuse(w, http.StatusInternalServerError, "cannot prepare the console's pages: "+err.Error())
+			return
+		}
+		all.ServeHTTP(w, r)
+	}
 }
 
 // newPages reads and compresses the files. The first page contains the logins, so that signing in needs no more
