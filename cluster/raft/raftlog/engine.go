@@ -57,7 +57,8 @@ type EngineOptions struct {
 	OnFail func(error)
 
 	idle      bool // no compactions and no table statistics
-	checksWAL bool // see walCheckFS
+	checksWAL bool // see walFS
+	crashed   bool // the store was not closed, so a write may have been interrupted
 }
 
 // Engine is a Pebble on a drive that may fail without taking the process down.
@@ -97,7 +98,7 @@ type Engine struct {
 // start before it has succeeded. Compactions wait for their scheduler, but only an option keeps Pebble from collecting
 // the statistics of the tables that it has just flushed.
 func flushWAL(o EngineOptions) error {
-	o.idle, o.checksWAL, o.OnFail = true, true, nil
+	o.idle, o.crashed, o.OnFail = true, true, nil
 	e, err := OpenEngine(o)
 	if err != nil {
 		return err
@@ -128,7 +129,7 @@ func OpenEngine(o EngineOptions) (*Engine, error) {
 	}
 	defer func() { e.opened <- e.db != nil }()
 	e.keeper = newTableKeeper(e, o)
-	err := mkdirSynced(o.FS, o.Dir)
+	err := o.FS.MkdirAll(o.Dir, vfsx.PrivateDir) // pebble.Open syncs its name before it writes anything
 	if err == nil && o.Duplicate {
 		err = e.keeper.activate()
 	}
@@ -212,11 +213,7 @@ func (e *Engine) DiskBytes() int64 {
 // intactView returns the file system that hides the damage of one copy of a table or WAL from Pebble.
 func (e *Engine) intactView(o EngineOptions) vfs.FS {
 	tables := tableCopiesFS{FS: readAheadFS{o.FS}, dir: o.FS.PathJoin(o.Dir), hasCopies: e.keeper.hasCopies.Load, suspect: e.keeper.suspect}
-	view := walFS{FS: tables, unused: o.DisableWAL, log: o.Logger}
-	if o.checksWAL {
-		return walCheckFS{view}
-	}
-	return view
+	return walFS{FS: tables, unused: o.DisableWAL, checks: o.checksWAL, log: o.Logger}
 }
 
 func (e *Engine) pebbleOptions(o EngineOptions) *pebble.Options {

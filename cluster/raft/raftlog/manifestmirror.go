@@ -80,7 +80,7 @@ func prepareManifest(o EngineOptions) error {
 
 func repairManifest(o EngineOptions, path string) error {
 	// Without a WAL, a lost record does no harm that the store's user would not notice.
-	mayBeTorn := o.Duplicate && (o.checksWAL || o.DisableWAL)
+	mayBeTorn := o.Duplicate && (o.crashed || o.DisableWAL)
 	repaired, err := repairedManifest(o.FS, path, mayBeTorn)
 	if repaired == nil {
 		return err

@@ -1,6 +1,8 @@
 package raftlog
 
 import (
+	"encoding/binary"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"cairn/storage/base/errs"
+	"cairn/storage/drive/vfsx"
+	"cairn/test/testkit"
 	"cairn/test/testkit/memfs"
 	"cairn/test/testkit/tier"
 )
@@ -67,6 +72,77 @@ func TestPowerCutsAtStart(t *testing.T) {
 			}
 		}
 		t.Logf("start %d: %d cuts", start, len(taken))
+	}
+}
+
+// The process that has created the directory may have been killed before it synced its name. So each start must do that.
+func TestEachStartSyncsTheNameOfItsDirectoryOnce(t *testing.T) {
+	fs := memfs.New()
+	var syncs atomic.Int64
+	fs.SetHook(func(op memfs.Op, path string) error {
+		if op == memfs.OpSyncDir && fs.PathBase(path) == "drive" {
+			syncs.Add(1)
+		}
+		return nil
+	})
+	for range 2 {
+		e, err := OpenEngine(EngineOptions{FS: fs, Dir: "drive/log"})
+		testkit.Must(t, err)
+		if n := syncs.Swap(0); n != 1 {
+			t.Errorf("the start has synced the parent directory %d times, want once", n)
+		}
+		testkit.Must(t, e.Close())
+	}
+}
+
+// walsOf returns the paths of the WALs of the store that open has created, oldest first.
+func walsOf(t *testing.T, fs vfs.FS) (paths []string) {
+	names, err := fs.List("log")
+	testkit.Must(t, err)
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		if _, ok := walNumber(name); ok {
+			paths = append(paths, fs.PathJoin("log", name))
+		}
+	}
+	return paths
+}
+
+func TestStartAfterCloseReadsNoOldWAL(t *testing.T) {
+	fs := memfs.New()
+	s := open(t, fs, Options{Duplicate: true})
+	store(t, view(t, s, "a"), 1, 10, 1)
+	closeStore(t, s)
+	wals := walsOf(t, fs)
+	if len(wals) < 2 {
+		t.Fatalf("Close has left %v, so this test proves nothing", wals)
+	}
+	fs.SetHook(func(op memfs.Op, path string) error {
+		if op == memfs.OpRead && slices.Contains(wals[:len(wals)-1], path) {
+			t.Errorf("the start reads %s, whose records are in tables", path)
+		}
+		return nil
+	})
+	s = open(t, fs, Options{Duplicate: true})
+	defer closeStore(t, s)
+	if last, err := view(t, s, "a").LastIndex(); last != 10 || err != nil {
+		t.Errorf("the log ends at %d, %v, want 10", last, err)
+	}
+}
+
+// A crash between two flushes can leave a newest WAL that looks like that of Close.
+func TestDamageOfAnUnflushedWALIsFoundBehindAnEmptyOne(t *testing.T) {
+	fs := memfs.New()
+	s := open(t, fs, Options{})
+	defer closeStore(t, s)
+	v := view(t, s, "a")
+	store(t, v, 1, 10, 1)
+	store(t, v, 11, 20, 1)
+	crashed := fs.KillClone()
+	testkit.Must(t, crashed.XorByte(walsOf(t, crashed)[0], 30, 0x40))
+	end := binary.LittleEndian.AppendUint32([]byte{6: walFull}, 100)
+	testkit.Must(t, vfsx.ReplaceFile(crashed, "log/000099.log", end))
+	if _, err := Open(Options{FS: crashed, Dir: "log"}); !errs.Is(err, errs.Corrupt) {
+		t.Errorf("got %v, want Corrupt", err)
 	}
 }
 

@@ -93,7 +93,7 @@ func Open(o Options) (*Store, error) {
 	o.FS = duplicateFS{o.FS, &s.duplicate}
 	options := EngineOptions{
 		FS: o.FS, Dir: o.Dir, MemTableBytes: o.MemTableBytes, Cache: o.Cache, FileCache: o.FileCache,
-		Compactions: o.Compactions, Logger: o.Logger, OnFail: o.OnFail, Duplicate: o.Duplicate, Space: o.Space,
+		Compactions: o.Compactions, Logger: o.Logger, OnFail: o.OnFail, Duplicate: o.Duplicate, Space: o.Space, checksWAL: true,
 	}
 	if unflushed {
 		if err := flushWAL(options); err != nil {

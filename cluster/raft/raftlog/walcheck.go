@@ -38,41 +38,23 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// walCheckFS checks each WAL that Pebble opens to replay it. Damage of the others does no harm: their records are in
-// tables, and the files only wait to be recycled.
-type walCheckFS struct{ vfs.FS }
-
-func (fs walCheckFS) Unwrap() vfs.FS { return fs.FS }
-
-func (fs walCheckFS) Open(path string, opts ...vfs.OpenOption) (vfs.File, error) {
-	if num, ok := walNumber(fs.PathBase(path)); ok {
-		if _, err := checkWAL(fs.FS, path, num); err != nil {
-			return nil, err
-		}
-	}
-	return fs.FS.Open(path, opts...)
-}
-
 func walNumber(name string) (uint64, bool) {
 	base, ok := strings.CutSuffix(name, ".log")
 	num, err := strconv.ParseUint(base, 10, 64)
 	return num, ok && err == nil
 }
 
-// checkWAL checks a WAL that is not being written. For closedEmpty, see walClosedEmpty. Errors: Corrupt, or that of fs.
-func checkWAL(fs vfs.FS, path string, num uint64) (closedEmpty bool, err error) {
-	b, _, err := readWAL(fs, path, uint32(num))
-	if err != nil {
-		return false, err
+// checkWAL checks the contents of a WAL that is not being written. Error: Corrupt.
+func checkWAL(b []byte, path string, num uint32) error {
+	if end, next := walDamage(b, num); next >= 0 {
+		why := fmt.Errorf("damaged at %d: a record that was written later begins at %d", end, next)
+		return errs.Wrap(errs.Corrupt, "raftlog.checkWAL", path, why)
 	}
-	if end, next := walDamage(b, uint32(num)); next >= 0 {
-		return false, errs.Wrap(errs.Corrupt, "raftlog.checkWAL", path, fmt.Errorf("damaged at %d: a record that was written later begins at %d", end, next))
-	}
-	return walClosedEmpty(b, uint32(num)), nil
+	return nil
 }
 
-// needsFlushWAL reports whether the WALs of a store that is not open may be damaged, or contain records that no table
-// has yet. Error: DriveFailed.
+// needsFlushWAL reports whether the newest WAL of a store that is not open may be damaged, or contain records. It reads
+// no older one: after Close, their records are in tables, and walFS checks those that Pebble replays. Error: DriveFailed.
 func needsFlushWAL(fs vfs.FS, dir string) (unflushed bool, err error) {
 	names, err := fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -82,20 +64,19 @@ func needsFlushWAL(fs vfs.FS, dir string) (unflushed bool, err error) {
 		return false, errs.Wrap(errs.DriveFailed, "raftlog.checkWAL", dir, err)
 	}
 	var newest uint64
+	var path string
 	for _, n := range names {
-		num, ok := walNumber(n)
-		if !ok {
-			continue
-		}
-		closedEmpty, err := checkWAL(fs, fs.PathJoin(dir, n), num)
-		if err != nil {
-			return true, nil // walCheckFS returns the error if it matters
-		}
-		if num >= newest {
-			newest, unflushed = num, !closedEmpty
+		if num, ok := walNumber(n); ok && num >= newest {
+			newest, path = num, fs.PathJoin(dir, n)
 		}
 	}
-	return unflushed, nil
+	if path == "" {
+		return false, nil
+	}
+	num := uint32(newest)
+	b, _, err := readWAL(fs, path, num)
+	closedEmpty := err == nil && walClosedEmpty(b, num) && checkWAL(b, path, num) == nil
+	return !closedEmpty, nil // walFS returns the error if it matters
 }
 
 // walClosedEmpty reports whether log num begins with the header that ends a log: one with the next number. Close leaves

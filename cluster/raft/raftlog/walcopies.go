@@ -15,6 +15,9 @@ import (
 type walFS struct {
 	vfs.FS
 	unused bool // the store has no WAL, so its logs are empty, and damage of them must cost nothing
+	// checks applies checkWAL to each WAL that Pebble opens to replay it. Damage of the others does no harm: their records
+	// are in tables, and the files only wait to be recycled.
+	checks bool
 	log    *slog.Logger
 }
 
@@ -29,6 +32,9 @@ func (fs walFS) Open(path string, opts ...vfs.OpenOption) (vfs.File, error) {
 		return vfs.NewMemFile(nil), nil
 	}
 	b, damaged, err := readWAL(fs.FS, path, uint32(num))
+	if err == nil && fs.checks {
+		err = checkWAL(b, path, uint32(num))
+	}
 	if err != nil {
 		return nil, err
 	}
