@@ -69,11 +69,11 @@ func reads(prefix string, size, n int, template request) operation {
 	}
 }
 
-// cache calls read with each of n numbers twice through each node. Nodes may read different shards, and a store may
-// cache only what is read again.
+// cache calls read with each of n numbers three times through each node. Nodes may read different shards, and a store may
+// cache only what is read repeatedly.
 func (c *client) cache(n int, read operation) {
 	c.parallel(n, func(c *client, i int) {
-		for range 2 * len(c.store.endpoints) {
+		for range 3 * len(c.store.endpoints) {
 			read(c, i)
 		}
 	})
