@@ -47,6 +47,11 @@ func TestGatewayOpensWhatAnotherSealedWithAKeyThatItHasNotHeardOf(t *testing.T) 
 	}
 	b.reads(behind, b.object(ahead, 1, key.ARN))
 
+	young := b.key(ahead)
+	if _, err := behind.Find(ctx, kms.Caller{Account: "root-id", Internal: true}, young); err != nil {
+		t.Errorf("a new master key is not found: %v", err)
+	}
+
 	_, err = behind.OpenBucketKey(ctx, 1, "none")
 	b.refused("a bucket key that never existed", err, s3err.KMSInvalidCiphertext)
 }

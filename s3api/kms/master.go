@@ -42,7 +42,9 @@ func (s *Service) arn(account, what string) string {
 	return "arn:aws:kms:" + s.cfg.Region + ":" + policy.AccountNumber(account) + ":" + what
 }
 
-func noKey(name string) error { return refuse(NotFound, "Key '%s' does not exist", clip(name)) }
+func noKey(name string) error {
+	return refusal(NotFound, errMissing, "Key '%s' does not exist", clip(name))
+}
 
 // clip limits how much of a caller's input is repeated in an error.
 func clip(s string) string { return s[:min(len(s), 300)] }
@@ -104,11 +106,13 @@ func (s *Service) arnOfNumber(number, alias string) string {
 
 // master returns a master key by its ID, ARN or alias.
 func (s *Service) master(ctx context.Context, number, name string) (*master, error) {
-	id, err := s.named(ctx, number, name)
-	if err != nil {
-		return nil, err
-	}
-	return s.byID(ctx, id)
+	return confirmMissing(ctx, func(ctx context.Context) (*master, error) {
+		id, err := s.named(ctx, number, name)
+		if err != nil {
+			return nil, err
+		}
+		return s.byID(ctx, id)
+	})
 }
 
 // creationPause is the time between lookups of a key that another node has just created. Until that is acknowledged,
