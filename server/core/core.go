@@ -527,9 +527,9 @@ func (c *Core) openDrives(tune *Tuning) func(*drive.Config) {
 }
 
 // yield returns how long background work must pause: it does while client data fills more than a quarter of the
-// buffers. What they have grown beyond --buffer-bytes does not count, because memory does not make the drives faster.
+// buffers.
 func (c *Core) yield() time.Duration {
-	if c.Chunks.BytesInUse() > min(c.Memory.Transfers, int64(c.cfg.BufferBytes))/4 {
+	if c.Chunks.BytesInUse() > c.Memory.Transfers/4 {
 		return 50 * time.Millisecond
 	}
 	return 0

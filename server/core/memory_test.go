@@ -54,7 +54,7 @@ func TestPlentyOfMemoryGivesEveryPartItsFullSize(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	for total, sizes := range map[string]Memory{
 		"":                       {Cache: 32 * mib, Transfers: 96 * mib},
-		"MemTotal: 8388608 kB":   {Cache: 256 * mib, Transfers: 384 * mib, ChunkCache: 512 * mib},
+		"MemTotal: 12582912 kB":  {Cache: 384 * mib, Transfers: 384 * mib, ChunkCache: 768 * mib},
 		"MemTotal: 838860800 kB": {Cache: 1024 * mib, Transfers: 384 * mib, ChunkCache: 1536 * mib},
 	} {
 		cache := sizes.Cache

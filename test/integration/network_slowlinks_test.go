@@ -26,7 +26,7 @@ func onSlowLinks(t *testing.T, link netsim.Rule, load func(t *testing.T, c *netc
 	tier.Integration(t)
 	bubble.Test(t, func(t *testing.T) {
 		c := begin(t, cores.Options{Zones: 3, NodesPerZone: 1, DrivesPerNode: 2, Seed: seed.Of(t), Plaintext: true, Workers: true,
-			Config: func(c *config.Config) { c.BufferBytes = config.Default().BufferBytes }})
+			Config: func(c *config.Config) { c.BufferBytes = 95 << 20 }}) // the default would grow with the machine
 		defer end(t, c)
 		defer c.Heal()
 		load(t, c, func() { setLinks(t, c, link) })
