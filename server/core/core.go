@@ -379,7 +379,10 @@ func openKnownDrives(ctx context.Context, cfg config.Config, env Env) (*Core, er
 		return nil, err
 	}
 	c.protectDataDir(&tune.Controller)
-	oc := objects.Config{Meta: c.Meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: tune.Keys, Pins: c.Pins, Logger: env.Logger, Region: cfg.Region, RestoreTimes: c.restoreTime, Day: c.LifecycleDay(), StandardHashes: c.StandardCrypto()}
+	oc := objects.Config{
+		Meta: c.Meta, Chunks: c.Bodies, Crypt: c.Crypt, Keys: tune.Keys, Pins: c.Pins, Logger: env.Logger, Region: cfg.Region,
+		RestoreTimes: c.restoreTime, Day: c.LifecycleDay(), StandardHashes: c.StandardCrypto(),
+	}
 	if c.foreignKeys = oc.Keys; oc.Keys == nil {
 		oc.Keys, oc.KeyID = objectKeys{c.Keys}, c.Keys.SharedID
 	}
