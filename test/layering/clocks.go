@@ -22,6 +22,8 @@ func clockDecisions() map[string]string {
 		"server/status/overview.isOutdated":            "as for foundAfter",
 		"server/status/overview.reliesOnRestingDrives": "a wrong clock wakes the drives once more, or trusts an older test of them",
 
+		"cluster/meta/metarpc.proposeOn": inMemory,
+
 		// Generations.
 		"cluster/controller/generation.Next": "it only orders generations, and rises whatever the clock says; no order gives up a write",
 

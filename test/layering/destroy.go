@@ -16,6 +16,11 @@ const (
 // that shows it.
 func destroyers() map[string]proof {
 	return map[string]proof{
+		// The cache of chunks.
+		"storage/chunkio/crypt.countRead": {"an entry in memory", derived, ""},
+		"storage/chunkio/crypt.insert":    {"an entry in memory", derived, ""},
+		"storage/chunkio/crypt.remove":    {"an entry in memory", derived, ""},
+
 		// Restores of buckets.
 		"server/recovery/history.update": {"the row of a running restore", "the same command stores it as the bucket's latest result",
 			"server/recovery/history TestBucketHasOneRestoreWhichCanBeCanceled"},
