@@ -76,7 +76,7 @@ func startNodesOf(t *testing.T, bin func() (string, error), zones, perZone int, 
 		name := fmt.Sprintf("%s%d", zone, i%perZone+1)
 		addr := freePorts(t, 1)[0]
 		args := []string{"--node", name, "--zone", zone, "--cluster-listen", addr, "--cluster-advertise", addr, "--simulate-network", c.rules,
-			withoutChunkCache}
+			"--buffer-bytes", buffersWithoutCache}
 		if i == 0 {
 			args = append(args, "--cluster-init")
 		} else {

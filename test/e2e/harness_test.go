@@ -41,8 +41,8 @@ const startTimeout = 60 * time.Second
 // binEnv names a binary that was built already.
 const binEnv = "CAIRN_E2E_BIN"
 
-// withoutChunkCache is a flag for nodes whose downloads must prove that the drives have the data.
-const withoutChunkCache = "--buffer-bytes=60MiB"
+// buffersWithoutCache is --buffer-bytes for nodes whose downloads must prove that the drives have the data.
+const buffersWithoutCache = "60MiB"
 
 // build makes the binary once for all tests.
 var build = sync.OnceValues(func() (string, error) {

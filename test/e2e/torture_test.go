@@ -88,7 +88,7 @@ func startTortureCluster(t *testing.T, s uint64) *torment {
 // startTortureClusterOf is startTortureCluster with another binary and more flags.
 func startTortureClusterOf(t *testing.T, s uint64, bin func() (string, error), extra ...string) *torment {
 	t.Helper()
-	extra = append(extra, withoutChunkCache)
+	extra = append(extra, "--buffer-bytes", buffersWithoutCache)
 	x := &torment{fleet: newFleet(t, extra...), t: t, rnd: rand.New(rand.NewPCG(s, 0)), began: time.Now(), ledger: torture.NewLedger(s)}
 	x.wires = newWires(t)
 	for _, zone := range []string{"a", "b", "c"} {
